@@ -143,8 +143,8 @@ class Judgement:
         details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
         deviations: The ways in which the implementation departed from the specification without violating a property.
-        gaps: What an "accept" verdict leaves untested, for example because no compare-and-set ever succeeded. These
-            caveats appear in the report's first line, and do not change the verdict.
+        gaps: What an "accept" verdict does not cover. For example, if no compare-and-set ever succeeded, that case was
+            never tested. These caveats appear in the report's first line, and do not change the verdict.
     """
 
     subject: str

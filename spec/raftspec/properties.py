@@ -170,8 +170,8 @@ MESSAGES_KEEP_THEIR_LIMITS = RaftProperty(
 )
 FLOW_IS_CONTROLLED = RaftProperty(
     "Flow Is Controlled",
-    "A leader resends entries only after a rejection, and a snapshot only after the previous transfer has ended. At "
-    "most two full messages are in flight to a follower.",
+    "A leader resends entries only after a rejection. It resends a snapshot only after the previous transfer has "
+    "ended. At most two full messages are in flight to a follower.",
 )
 
 # Liveness properties, which must hold starting from every reachable state

@@ -82,8 +82,8 @@ def judge_adapter(
         network: The kind of network, which determines the possible message faults. It also applies to `explore`.
             Defaults to the network that the adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: More deviations to accept, by name, such as "campaign-as-learner". docs/reference/guards.md lists them by
-            protocol step. Pass the name of a step, such as "Timeout", to accept all its harmless deviations.
+        allow: The names of deviations to accept in addition to the baseline, such as "campaign-as-learner".
+            docs/reference/guards.md lists the names, and explains how to accept a whole group.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
         fail_fast: Stop at the first violation.

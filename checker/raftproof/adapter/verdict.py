@@ -62,16 +62,13 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     Attributes:
         command: The command that starts the adapter.
-        questions: The results of the self-check, which tests the adapter itself.
-        explorations: Summaries of the exhaustive searches, including any that did not finish.
-        sampled: Summaries of the scripted runs and the random runs.
-        sent_inputs: How often the scripted and random runs sent each kind of input, such as a timeout, to the library.
+        questions: The questions that the self-check asked about the adapter itself, with their answers.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved run or only ran the self-check.
-        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` counts the steps
-            that were checked against raftproof's proved model of such writes. `queue_steps[False]` counts the steps
-            that the model does not cover, which were checked only against the safety properties.
+        queue_steps: Used only if the library writes to disk asynchronously. Some of its steps can then be checked only
+            against the safety properties, and not against the specification. The key False counts those steps, and the
+            key True counts the fully checked steps.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.

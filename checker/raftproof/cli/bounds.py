@@ -55,7 +55,7 @@ BOUND_OPTIONS = {
     ),
     "joint": FEATURES.flag("Let a membership change replace several voters at once, by joint consensus."),
     "replacements_only": FEATURES.flag(
-        "Allow only membership changes that replace one voter with a spare server. Needs --joint."
+        "Allow only membership changes that replace one voter with a new server. Needs --joint and --spares."
     ),
     "redundant_changes": FEATURES.flag(
         "Also try membership changes that have no effect, such as adding a server that is already a member."

@@ -32,7 +32,7 @@ USES = {
     "Check Raft, your changes to its rules, or your own model": (
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
         Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),
-        Command("explorer", "explorer.command.explorer", "Step through a cluster or a saved file in the browser"),
+        Command("explorer", "explorer.command.explorer", "Step through a new or saved run in the browser"),
         Command("replay", "replay.command.replay", "Run a saved counterexample again"),
         Command("mutants", "mutants.command.mutants", "Confirm that the model checker finds known Raft bugs"),
         Command(

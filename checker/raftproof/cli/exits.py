@@ -28,8 +28,8 @@ EXIT_CODES = {
 """The exit code for each verdict."""
 
 MEANINGS = {
-    SUCCESS: "holds, proved or accept, or random runs found no violation",
-    VIOLATED: "violated, refuted or reject",
+    SUCCESS: "success: a verdict such as HOLDS, PROVED, ACCEPT or NOT VIOLATED",
+    VIOLATED: "failure: a verdict such as VIOLATED, REFUTED or REJECT",
     USAGE_ERROR: "invalid options, configuration or file",
     INCONCLUSIVE: "inconclusive: a limit was reached, or you pressed Ctrl-C",
     VACUOUS: "vacuous: no property is violated, but an expected situation never occurred",

@@ -69,7 +69,7 @@ OPTIONS = {
     ),
     "heartbeat-interval": RAFT.option("MS", "Milliseconds between a leader's heartbeats. [default: 100]"),
     "election-timeout": RAFT.option(
-        "MS", "Election timeout in milliseconds; at least 5 heartbeat intervals. [default: 1000]"
+        "MS", "Election timeout in milliseconds. It must be at least 5 heartbeat intervals. [default: 1000]"
     ),
     "pre-vote": RAFT.option(BOOL, "Use PreVote: start an election only if this server could win it. [default: true]"),
     "snapshot-count": RAFT.option("N", "Number of log entries between snapshots. [default: 10000]"),

@@ -139,7 +139,7 @@ class Result:
     """The number of states explored. What counts as a state depends on the search `mode`.
 
     - "reference" and "bfs" count every distinct state of the whole system, after any symmetry reduction.
-    - "subsumption" skips a state if it has found the same state with extra messages in flight.
+    - "subsumption" skips a state if an earlier state differs only by having more messages in flight.
     - "abstraction" merges similar states, and counts each merged group once.
     """
 
@@ -274,9 +274,9 @@ class Result:
     """Whether the search explored one round (term or ballot) at a time, an optimization that `System.clock` enables."""
 
     clock_failure: str | None = None
-    """Why the round-by-round search gave up. None if that search succeeded or was not used.
+    """Why the checker could not use your `System.clock`, or None if there was no such problem.
 
-    To save time, the checker can explore one round (term or ballot) at a time. You enable this with `System.clock`.
+    A clock lets the checker save time by exploring one term or ballot at a time.
     """
 
     counts: dict[str, int] = field(default_factory=dict)

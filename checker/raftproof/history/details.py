@@ -26,7 +26,7 @@ MAX_OPERATIONS = 20
 
 NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
 
-NO_ORDER = "no order of the operations that is consistent with real time explains this result"
+NO_ORDER = "no operation order consistent with real time explains this result"
 
 
 def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
@@ -157,7 +157,7 @@ class ContradictionDetails:
         if self.is_first:
             tried = "the writes and their reads cannot be ordered"
             if self.configurations is not None:
-                tried = f"no valid order exists ({counted(self.configurations, 'configuration')} searched)"
+                tried = f"no valid order exists ({counted(self.configurations, 'state')} searched)"
             yield f"The history is linearizable before the rejected event. With that event, {tried}."
         earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
         title = f"Longest valid order before the event ({counted(self.longest_order_length, 'operation')})"
@@ -226,7 +226,7 @@ class HistoryDetails(Details):
             "allowed to be stale": self.stale_reads,
         }
         outcomes = ", ".join(f"{count:,} {outcome}" for outcome, count in counts.items() if count)
-        yield f"History: {counted(self.operations, 'operation')}{keys}" + (f" ({outcomes})" if outcomes else "")
+        yield f"History: {counted(self.operations, 'operation')}" + (f" ({outcomes})" if outcomes else "") + keys
 
     def lines(self) -> Iterator[str]:
         if self.contradiction:

@@ -20,8 +20,8 @@ def _nothing(state: Any) -> None:
 class Voting:
     """Describes how a protocol votes: in each round (term or ballot), a process wins by collecting `quorum` votes.
 
-    The "abstraction" search mode saves time by merging similar states. This description lets it keep track of the votes
-    for you when it does so. Pass it as the `voting` argument of `Clock`, the class that describes a protocol's rounds.
+    Pass a `Voting` as the `voting` argument of `Clock`, the class that describes a protocol's rounds. The checker then
+    keeps track of the votes for you.
 
     Raises:
         ModelError: `quorum` is not a positive integer.
@@ -66,8 +66,7 @@ class Clock:
 
     - No process returns to an earlier round.
     - A message has no effect on its receiver until the receiver has reached the sender's round.
-    - If an `ActionConstraint` records a value, such as a count of crashes, then swapping two steps from different
-      rounds does not change that value.
+    - History variables, such as a count of crashes, do not depend on how steps from different rounds are interleaved.
 
     The checker verifies these conditions, and falls back to a search without rounds if any of them fails. A mistake in
     your `Clock` therefore costs time, but cannot cause a wrong verdict.
@@ -85,10 +84,11 @@ class Clock:
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """A function that takes a process's state and returns the facts that matter in later rounds (terms or ballots).
+    """A function that tells the checker which process states must not be merged.
 
-    For example, return the values that the process has decided. To save time, the checker merges similar states of a
-    process at the end of each round. It never merges states for which this function returns different results.
+    To save time, the checker merges similar states of a process at the end of each round (term or ballot). It keeps two
+    states apart if this function returns different results for them. So return whatever affects later rounds, such as
+    the values that the process has decided.
 
     Leaving out an important fact cannot cause a wrong verdict. It can slow the check down, because the checker has to
     rule out the false alarms that result.
@@ -98,8 +98,8 @@ class Clock:
     """Whether to save time by auditing only a sample of the model's steps.
 
     To audit a step, the checker runs it again to confirm that it is deterministic and treats interchangeable processes
-    alike. With this option, most steps that deliver a message from an earlier or later round (term or ballot) are left
-    out of the audit and of code coverage. Your properties are still checked on every step.
+    alike. With this option, the audit skips most deliveries whose sender and receiver are in different terms or
+    ballots. Skipped steps do not count towards code coverage. Your properties are still checked on every step.
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """

@@ -331,7 +331,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
             - "process": `goal(state)`. It is enough for one process to reach the goal.
             - "pair": `goal(a, b)`, with the states of two processes. It is enough for one pair to reach the goal.
             - "cluster": `goal(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost` is
-              whatever the system's `ActionConstraint` has recorded about past steps.
+              the system's history variable, if it has one (to define one, see `ActionConstraint`).
         source: Where the property comes from, such as a section of a paper.
 
     Returns:
@@ -379,10 +379,10 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     A behaviour is fair if it follows these rules (weak fairness):
 
     - A process cannot idle forever while it has an enabled input, such as a timeout.
-    - A message that stays deliverable is eventually delivered. If the system's network is DUPLICATING, every message
-      arrives at least once. In contrast, a lossy UNORDERED or FIFO network may lose every message.
-    - On a DUPLICATING network, a process that can keep resending a message eventually does so. Resending does not
-      excuse the process from handling its other inputs.
+    - A message that stays deliverable is eventually delivered. A DUPLICATING network keeps every message, so each one
+      arrives at least once. A lossy UNORDERED or FIFO network may drop every message, even in a fair behaviour.
+    - On a DUPLICATING network, a step that only resends a message eventually happens if it stays enabled. A process
+      cannot resend forever while ignoring its other inputs.
 
     If you built the system with `shared_variables`, that function's `fairness` argument replaces these rules.
 
@@ -498,7 +498,7 @@ def leads_to(
 
     Examples:
         >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").reachability.name
-        "The trigger of 'Served' occurs"
+        "The precondition of 'Served' is met"
     """
-    reachability = sometimes(f"The trigger of {name!r} occurs", trigger, over)
+    reachability = sometimes(f"The precondition of {name!r} is met", trigger, over)
     return Property(name, PropertyKind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, reachability=reachability)

@@ -93,10 +93,10 @@ class ActionConstraint(Protocol):
         """
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
-        """Return what to remember after a step, such as the number of crashes so far, or FORBID to prevent the step.
+        """Return the history variable's new value after a step. To prevent the step, return FORBID instead.
 
         Args:
-            ghost: The value that was remembered before this step.
+            ghost: The history variable's value before this step, such as the number of crashes so far.
             pid: The process that takes the step.
             before: The state of that process before the step.
             input: The input or message that the process handles.
@@ -105,13 +105,15 @@ class ActionConstraint(Protocol):
 
 
 class LabelledConstraint(ABC):
-    """A faster kind of `ActionConstraint`: an observer that remembers past steps and can forbid new ones.
+    """Forbids steps based on what happened earlier, like `ActionConstraint`, but faster.
 
-    You write two methods. For example, to allow at most two crashes:
+    You write two methods:
 
-    - `label` summarizes a step. Here it returns "crash" for a crash, and None for the steps that do not matter.
-    - `update` receives the number of crashes so far and that summary. It returns the new number, or FORBID to prevent
-      a third crash.
+    - `label` returns a summary of a step, or None if the step does not matter.
+    - `update` takes the constraint's state and that summary, and returns the new state or FORBID.
+
+    For example, to allow at most two crashes, `label` returns "crash" for each crash, and `update` counts the crashes
+    and forbids the third.
 
     The split saves time, because the search can compute a step's summary once and reuse it whenever that step recurs.
     """
@@ -149,9 +151,8 @@ class LabelledConstraint(ABC):
         The checker calls this method when a process raises an exception while handling the input. If the input is
         forbidden, the exception is ignored. Otherwise it is reported as a violation.
 
-        By default, your `label` and `update` methods decide. However, `label` cannot use its `step` argument (the
-        process's result), because the process returned nothing. If `label` tries to, the input counts as allowed.
-        Override this method if that would let a forbidden input through.
+        You need to override this method only if your `label` method reads `step` for forbidden inputs. After an
+        exception there is no step to read, so the default implementation would treat those inputs as allowed.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -209,7 +210,7 @@ class System:
     network: Network = Network.DUPLICATING
 
     lossy: bool = True
-    """Whether an UNORDERED or FIFO network can lose messages. A DUPLICATING network can lose them in either case."""
+    """Whether an UNORDERED or FIFO network can lose messages. A DUPLICATING network ignores this setting."""
     # A FIFO network drops only the message at the head of a queue. This restriction hides no behaviour, because the
     # receiver cannot tell at which point in the queue a message was lost.
 
@@ -262,7 +263,8 @@ class System:
     The result can omit data that your properties never read.
 
     When several steps differ only in their process IDs, the checker can then test your properties on just one of the
-    steps. This requires the "abstraction" search mode, and `symmetric=True` on every property that checks steps.
+    steps. You get this speed-up only in the "abstraction" search mode, and only if all step properties (see
+    `always_step`) have `symmetric=True`.
     """
 
     clock: Clock | None = None

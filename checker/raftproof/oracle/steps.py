@@ -99,7 +99,7 @@ class MessageBase(
         fields = {"term": self.term} | msgspec.structs.asdict(self)
         if isinstance(self, AppendEntries):
             terms = [entry.term for entry in self.entries]
-            fields["entries"] = f"of terms {terms}" if terms else terms
+            fields["entries"] = f"with terms {terms}" if terms else terms
         hidden = {"sender", "to", "id"} | {name for name, value in fields.items() if value in (None, "")}
         if fields.get("commit") == fields.get("commit_term") == 0:  # most votes do not have these fields
             hidden |= {"commit", "commit_term"}
@@ -306,7 +306,8 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     pending: Number = 0
 
     def __str__(self) -> str:
-        return f"{self.server} {EVENTS[self.event]}" + (f" {self.message}" if self.message else "")
+        received = f" {self.message.content_text()} from server {self.message.sender}" if self.message else ""
+        return f"server {self.server} {EVENTS[self.event]}{received}"
 
 
 EVENTS: dict[StepEvent, str] = {

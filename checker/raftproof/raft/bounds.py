@@ -174,7 +174,7 @@ class Bounds:
 
         losses = "messages lost" if self.lossy else "no message lost"
         if self.network is Network.DUPLICATING:
-            losses = "messages lost, repeated, reordered"
+            losses = "may lose, repeat or reorder messages"
         parts = [
             counted(self.servers, "server"),
             number(self.terms, "term", "terms"),

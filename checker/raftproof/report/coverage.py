@@ -8,7 +8,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.situations import REASONS, SituationCount
 from raftproof.raft.coverage.source import DIFFERS, Coverage
 from raftproof.report.text import row
-from raftproof.wording import counted
+from raftproof.wording import counted, listed
 from raftproof.wrapping import wrapped, wrapped_list
 
 MAX_HOLES = 4
@@ -52,7 +52,7 @@ def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -
     untaken = counted(branches, "branch was", "branches were")
     text += f"; within them, {untaken} never taken" if branches else ", and all their branches were taken"
     if holes := sum(len(count.holes) for count in situations):
-        text += f"; {counted(holes, 'expected situation')} never occurred"
+        text += f"; {counted(holes, 'coverage goal')} not reached"
     return row("coverage", text)
 
 
@@ -60,13 +60,16 @@ def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
     """Yield the rules and branches that never ran, grouped by the options that would reach them."""
     rules = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
     statements = f"{coverage.statements_run} of {coverage.statements} statements"
-    rest = ".\nCode that never ran, as function or function:line:" if coverage.gaps else ", and every branch"
+    rest = ".\nThe following code never ran." if coverage.gaps else ", and every branch"
     yield from row("coverage", f"{rules} ({statements}){rest}")
     for options in sorted({gap.options for gap in coverage.gaps}, key=lambda options: (not options, options)):
         gaps = [gap for gap in coverage.gaps if gap.options == options]
-        names = [gap.rule if gap.is_whole_rule else f"{gap.rule}:{gap.line}" for gap in gaps]
-        yield from wrapped(f"Try {options or other_advice} to reach:", "    ")
-        yield from wrapped_list(names, ",", " " * 6)
+        yield from wrapped(f"Try {options or other_advice} to cover:", "    ")
+        yield from wrapped_list([f"{gap.rule}()" for gap in gaps if gap.is_whole_rule], ",", " " * 6)
+        for rule in dict.fromkeys(gap.rule for gap in gaps if not gap.is_whole_rule):
+            lines = [str(gap.line) for gap in gaps if gap.rule == rule and not gap.is_whole_rule]
+            branches = "the branch at line" if len(lines) == 1 else "the branches at lines"
+            yield from wrapped(f"{branches} {listed(lines)} in {rule}()", " " * 6)
 
 
 def situation_lines(counts: Sequence[SituationCount]) -> Iterator[str]:

@@ -107,7 +107,7 @@ def _server_lines(narration: Narration) -> Iterator[str]:
 
 def _log_text(state: ShownState) -> str:
     entries = " ".join(f"{entry.term}:{entry.command}" for entry in state.log)
-    return f"[{entries}] after a snapshot up to entry {state.offset}" if state.offset else f"[{entries}]"
+    return f"[{entries}], snapshot up to entry {state.offset}" if state.offset else f"[{entries}]"
 
 
 def mermaid(found: Counterexample, narration: Narration) -> str:

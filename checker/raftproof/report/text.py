@@ -166,9 +166,7 @@ def _statistics_lines(result: Result) -> Iterator[str]:
     yield from row("explored", _explored_text(result))
     if result.mode != "variables":
         steps = counted(result.local_transitions, "distinct step")
-        yield from row(
-            "executed", f"{steps} of individual processes, from {counted(result.local_states, 'local state')}"
-        )
+        yield from row("executed", f"{steps}, starting from {counted(result.local_states, 'single-process state')}")
     yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
 
 
@@ -189,16 +187,16 @@ def _constraint_text(result: Result | Simulation) -> str | None:
 
 
 def _explored_text(result: Result) -> str:
-    mode = f"{result.mode} mode, up to symmetry" if result.symmetry else f"{result.mode} mode"
-    statistics = [f"depth {result.depth}"]
+    symmetry = " (up to symmetry)" if result.symmetry else ""
+    statistics = [f"search algorithm: {result.mode}"]
     if result.by_rounds:
         statistics.append("one round (term) at a time")
     if result.symmetry and result.all_states:
         statistics.append(f"{counted(result.all_states, 'state')} without symmetry")
     if result.local_vectors is not None and result.mode != "variables":
-        statistics.append(f"{counted(result.local_vectors, 'combination')} of process states")
-    size = f"{counted(result.states, 'state')} ({mode}), {counted(result.transitions, 'transition')}"
-    return f"{size},\n{'; '.join(statistics)}"
+        statistics.append(f"{counted(result.local_vectors, 'state')} if messages in flight are ignored")
+    size = f"{counted(result.states, 'state')}{symmetry}, {counted(result.transitions, 'transition')}"
+    return "\n".join([f"{size}, depth {result.depth}", *statistics])
 
 
 def _memory_text(result: Result | Simulation) -> str:
@@ -237,6 +235,8 @@ def _property_lines(
             yield from wrapped(title, "  ")
             for checked in of_kind:
                 yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
+                if verbose and isinstance(checked, PropertyResult) and checked.source:
+                    yield from wrapped(checked.source, " " * 8)
 
 
 def _abridged_properties(

@@ -58,7 +58,7 @@ def judge_threads(
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
         without: The kinds of faults or inputs to leave out: "writes" (client commands), "crashes", "snapshots",
             "pauses" (one goroutine stalls), "late-requests" (RPC requests arrive up to 2 s late), "held-replies"
-            (delays and stalls can last several terms) or "transfers" (leadership transfers).
+            (replies are handled several terms late) or "transfers" (leadership transfers).
         fail_fast: Stop after the first batch of runs that finds a violation.
         max_seconds: The time limit. If it expires before a failure is found, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.

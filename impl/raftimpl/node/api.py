@@ -349,8 +349,8 @@ class Node(Generic[Machine]):
                 raises propagates to the caller.
 
         Returns:
-            A deep copy of the function's result, or the state machine itself if you pass no function. Do not use a
-            returned state machine after your next `await`, because the node may have modified or replaced it by then.
+            A deep copy of the function's result. If you omit `function`, you get the live state machine instead. Use it
+            only until your next `await`, because the node may then modify or replace it.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.

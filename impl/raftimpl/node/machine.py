@@ -41,8 +41,9 @@ class StateMachine(Protocol):
 
     - `compared_result(result)`: return the part of a result to compare, such as an error's code without its message.
     - `state_hash()`: return a hash of the state (bytes, a string or an int), so that the nodes compare their states
-      too. Equal states must have equal hashes, even in different processes. If the state is large, yield it in pieces
-      instead, and the node hashes them. Commands may run between pieces, so yield from a frozen view of the state.
+      too. Equal states must have equal hashes, even in different processes. For a large state, you can instead write a
+      generator that yields the state itself in pieces, and the node computes the hash. Commands may run between pieces,
+      so yield from a frozen view of the state.
     - `comparison_version`: a string or a number. Change it when an upgrade of your code changes results or hashes.
       Nodes with different versions are not compared with each other.
 
@@ -77,7 +78,7 @@ class StateMachine(Protocol):
         """Serialize the whole state. Two snapshots of the same state do not have to be identical byte for byte."""
 
     def restore(self, snapshot: bytes, /) -> None:
-        """Load the state from bytes that `snapshot` returned. The node calls this method on a new instance."""
+        """Load the state from bytes produced by `snapshot()`. The node calls this method on a new instance."""
 
 
 @runtime_checkable
@@ -89,17 +90,16 @@ class SteppedMachine(Protocol):
 
     - `result_type`: the type of your commands' results. The node stores results in order to answer retried commands,
       and needs the type to deserialize them.
-    - `compared_result(result)`: return the part of a result that the nodes should compare to detect diverged replicas.
-      Leave out anything that you compute only on the node that answers the client. Without this method, results are
-      not compared.
+    - `compared_result(result)`: return the part of `result` that must be the same on every node. The nodes use it to
+      detect diverged replicas. Without this method, results are not compared.
     """
 
     command_type: Any
 
     skips_invalid_commands: bool
-    """What the node does if it cannot decode a committed command: skip the command (True) or stop (False).
+    """What the node does if it cannot decode a committed command: skip its log entry (True) or stop (False).
 
-    A log entry can hold several commands. The node skips the whole entry, including any valid commands in it.
+    A log entry can hold several commands, so skipping it may also skip valid commands.
 
     Skipping is safe only if all versions of your state machine accept the same commands. Otherwise, an old node could
     skip a command that an upgraded node applies.

@@ -378,7 +378,7 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
     arguments = ["mutants", "half-rounded-down", "vote-only-once", "--save", str(tmp_path), "--json", str(file)]
     code, out, _ = run(arguments, capsys)
     assert code == 0
-    assert out.endswith("HOLDS: the checker found 1 known bug and accepted 1 harmless change, as expected.\n")
+    assert out.endswith("HOLDS: the checker caught 1 planted bug and accepted 1 harmless change, as expected.\n")
     (row,) = (line for line in out.splitlines() if line.startswith("✓ half-rounded-down"))
     assert (row.count("Election Safety"), row) == (1, row.rstrip())
     assert (tmp_path / "half-rounded-down-election-safety.json").exists()

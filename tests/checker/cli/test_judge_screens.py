@@ -165,8 +165,8 @@ CONCURRENT_WRITES = [replace(write(1)[0], process=2), *write(2), replace(write(1
     ("events", "reason"),
     [
         ([*write(1), *write(2), *write(3), *read(1)], "stale read: 1 had been overwritten by 3"),
-        ([*write(1), *read(7)], "no order"),
-        ([*CONCURRENT_WRITES, *read(2), *read(1)], "no order"),
+        ([*write(1), *read(7)], "no operation order"),
+        ([*CONCURRENT_WRITES, *read(2), *read(1)], "no operation order"),
     ],
     ids=["overwritten", "never written", "concurrent writes"],
 )

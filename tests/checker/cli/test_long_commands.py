@@ -72,4 +72,4 @@ def test_only_a_verbose_report_shows_the_counterexample(capsys: Capture) -> None
     _, full = run_on_screen("mutants half-rounded-down --verbose", capsys)
     assert_fits_the_screen(short)
     assert ("election timeout" in short, "election timeout" in full) == (False, True)
-    assert short.splitlines()[-1] == full.splitlines()[-1] == "HOLDS: the checker found 1 known bug, as expected."
+    assert short.splitlines()[-1] == full.splitlines()[-1] == "HOLDS: the checker caught 1 planted bug, as expected."

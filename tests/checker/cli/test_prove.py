@@ -92,11 +92,15 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
             0,
             ["PROVED for fixed members only", "1 (8 may fail)", "Any election quorum and"],
         ),
-        (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
+        (
+            ["--election-rule", "1", "--commit-rule", "n"],
+            1,
+            ["REFUTED", '✗ "Any two election quorums share a server" is false'],
+        ),
         (
             ["--commit-rule", "(n+1)//2"],
             1,
-            ["REFUTED", "when s1 joins a cluster of 1 server, the quorums {s0} and {s1}"],
+            ["REFUTED", "the old quorum {s0} and the new quorum {s1} are disjoint"],
         ),
         (["--commit-rule", "n // 2"], 1, ["REFUTED", "✓ Any two election quorums share a server"]),
         (["--weights", "3,1,1,1"], 1, ["REFUTED: 4 servers tolerate no failures", "no (lose s0)"]),
@@ -184,7 +188,7 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
     assert f"Violates:  {found['condition']}" in out
     assert "may never reach its starting state" in " ".join(out.split())
-    verdict = "REFUTED: a step that runs ForgetSnapshot.start violates the theorem about starting a server."
+    verdict = "REFUTED: the code violates the theorem about starting a server (see ForgetSnapshot.start)."
     assert out.splitlines()[-1] == verdict
 
 
@@ -209,7 +213,7 @@ def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
     assert "The step below was confirmed by running the code" in out
     assert "may still make progress" in out
     assert f"  raftproof check --rules {rules}\n" in out
-    verdict = "REFUTED: a step that runs RestartsWithALeader.start violates the theorem 'Step lemmas for Restart'."
+    verdict = "REFUTED: the code violates the theorem 'Step lemmas for Restart' (see RestartsWithALeader.start)."
     assert out.splitlines()[-1] == verdict
 
 

@@ -19,7 +19,7 @@ COLUMNS = "any(all(a,d,g), all(b,e,h), all(c,f,i))"
 QUESTIONS = {
     "Commit with half of an even cluster? (rabbitmq/ra #500)": [
         ("--commit-rule (n+1)//2 --fixed-members", 0, ["PROVED for fixed members only"]),
-        ("--commit-rule (n+1)//2", 1, ["also happens for n = 3, 5,", "also happens for n = 4, 6,"]),
+        ("--commit-rule (n+1)//2", 1, ["also happens for cluster sizes 3, 5,", "also happens for cluster sizes 4, 6,"]),
     ],
     "Five servers in two sites? (etcd-io/website #779)": [
         ("--zones 3,2 --survive zone", 1, ["✗ Without z0, the cluster has no quorum and may lose data"]),
@@ -60,7 +60,7 @@ QUESTIONS = {
         ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
     ],
     "Will etcd accept the plan?": [
-        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED for etcd 3.5.30", "of etcd would refuse every safe"]),
+        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED for etcd 3.5.30", "rules out every safe plan"]),
         ("--servers 5 --replace s0 --down s0", 0, ["PROVED: ", "refuses to add s5 while s0 is down"]),
         ("--servers 4 --learner s3 --replace s0", 0, ["other than etcd", "every safe plan", "learner besides s3"]),
         ("--servers 3 --down s0 --to 4 --learner s3", 0, ["other than etcd", "etcd refuses to add s3 while s0"]),
@@ -89,7 +89,7 @@ QUESTIONS = {
     ],
     "2-2 and a witness? (dragonboat #106)": [("--zones 2,2,1 --witness s4", 0, ["a zone yes yes no (lose z0)"])],
     "Is 2f+1 a Byzantine quorum? (celo-blockchain #253)": [
-        ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also happens for n = 3, 5, 6"]),
+        ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also happens for cluster sizes 3, 5, 6"]),
         ("--rule '2*((n-1)//3)+1 if n>3 else n' --byzantine (n-1)//3", 1, ["of 5 servers", "which may be faulty"]),
         ("--rule (2*n+2)//3 --byzantine (n-1)//3", 0, ["overlap in a correct server in clusters of every size"]),
     ],
@@ -108,7 +108,7 @@ QUESTIONS = {
         (
             f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'",
             1,
-            ["✗ Any two election quorums", "✓ Any election quorum and any commit quorum"],
+            ['✗ "Any two election quorums', "✓ Any election quorum and any commit quorum"],
         ),
     ],
     "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["of 7 servers"])],
@@ -165,7 +165,7 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         ("--zones 2,2,1 --witness s4 --down s0 --survive 0", "Assumed: s0 is down permanently"),
         (
             "--zones 2,2,1 --replace s0 --no-joint --survive zone",
-            "'add first' fails at 'add s5 in z0': if z0 then fails",
+            "'add first' fails at 'add s5 in z0': if z0 fails next",
         ),
         ("--servers 5 --replace s0 --down s0,s1", "Warning: another failure"),
         ("--election-rule n --commit-rule 2 --fixed-members", "membership changes"),

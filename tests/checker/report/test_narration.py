@@ -132,7 +132,7 @@ def test_long_values_of_own_models_wrap_and_stay_whole() -> None:
 
 def test_one_state_is_not_plural() -> None:
     result = check(System([Verbose()]), [always("Never", lambda state: False)], mode="reference")
-    assert "explored  1 state (" in describe(replace(result, states=1))
+    assert "explored  1 state," in describe(replace(result, states=1))
 
 
 def test_timeout_now_has_its_own_words() -> None:

@@ -59,10 +59,10 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for models with shared variables. Two more modes save work, but need "
-    "--network duplicating. `subsumption` skips a state if it has already seen the servers in that state with the same "
-    "messages in flight, or more. `abstraction` explores similar states as one group, such as those with the same "
-    "terms, logs and votes. [default: the fastest mode that applies]",
+    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state that differs "
+    "from a visited state only by lacking some messages. `abstraction` explores similar states together, such as those "
+    "with the same terms, logs and votes. The last two modes need --network duplicating. [default: the fastest mode "
+    "that applies]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
@@ -77,8 +77,8 @@ MAX_MEMORY = o.LIMITS.option(
 )
 CASES = o.PARALLEL.option(
     "N",
-    "Split the search into at least N independent sub-searches, called cases. A search with small bounds may yield "
-    "fewer than N.",
+    "Split the search into N or more parts (cases) that can run in parallel. If the search is too small for that, you "
+    "get fewer parts.",
 )
 CHECKPOINT = o.PARALLEL.option(
     "DIR",
@@ -86,14 +86,14 @@ CHECKPOINT = o.PARALLEL.option(
     "the finished parts.",
 )
 EXPLORATION = SEARCH.option(
-    "NAME", "Run only this exploration from the built-in suite; --list prints the names. May be repeated."
+    "NAME", "Run only this search from the built-in suite. Use --list to see the names. May be repeated."
 )
 LIST = o.OUTPUT.flag("Print the command line for each exploration in the built-in suite, and run nothing.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
     "Write the graph of all states and transitions to FILE. Name the file *.graphml for GraphML, or *.dot or *.gv for "
-    "Graphviz. When you check Raft, this option implies --mode bfs. The file contains the whole graph, even if a "
-    "violation or a limit ends the check early.",
+    "Graphviz. If the check stops early, for example at a violation, the remaining states are still explored for "
+    "the graph. For the built-in Raft model, this option implies --mode bfs.",
 )
 GRAPH_MAX_STATES = o.OUTPUT.option("N", "Refuse to write the --graph file if the graph has more than N states.")
 
@@ -144,13 +144,13 @@ def check(
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
     availability as well, name the property with --property.
 
-    The check starts small and repeats with more terms, writes and crashes, until it reaches the defaults of --terms,
-    --writes and --crashes. Bounds that you set stay fixed. If a limit or Ctrl-C stops the check early, the report names
-    the largest bounds that were fully checked. --max-seconds and --max-states apply to all repetitions together.
+    The check runs in passes, with more terms, writes and crashes each time, up to their default bounds. A bound that
+    you set is the same in every pass. --max-seconds and --max-states limit the total over all passes. If the check
+    stops early, the report names the largest bounds that were fully checked.
 
-    The default search does not count crashes: --crashes 0 allows none, but --crashes 1 allows any number. The same goes
-    for heartbeats, compactions, leadership transfers and quorum timeouts. Options such as --reads, --forwarding,
-    --candidates and --cut switch to a different search, which enforces the exact numbers.
+    By default, --crashes acts as an on/off switch: 0 allows no crashes, and 1 or more allows any number. So do the
+    bounds on heartbeats, compactions, leadership transfers and quorum timeouts. These bounds become exact limits if you
+    add an option that needs a different search algorithm, such as --reads, --forwarding, --candidates or --cut.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation. This part of the search may exceed the bounds that you set.

@@ -166,7 +166,7 @@ def condition_of(result: Result | Simulation, lifted: dict[str, Any] | None) -> 
         return "provided that the cut links heal"
     # The verdict of a suite with tours does not claim every behaviour anyway.
     if isinstance(result, Result) and result.counts and not result.has_tour:
-        return "but some fault scenarios were only sampled"
+        return "although Recovery was tested partly by random runs"
     return ""
 
 
@@ -175,7 +175,7 @@ def coverage_rows(
 ) -> list[str]:
     if not verbose:
         return coverage_summary(coverage, situations)
-    advice = "larger bounds, or the whole suite" if bounds else "larger bounds"
+    advice = "larger bounds or the default suite" if bounds else "larger bounds"
     return [*coverage_lines(coverage, advice), *situation_lines(situations)]
 
 

@@ -48,7 +48,7 @@ class SuitePrinter:
         self._marks_in_line = 0
 
     def start(self) -> None:
-        legend = " (* = preselected candidates or cut links)" if self._has_line_for_each else ""
+        legend = " (* = with restricted elections or links)" if self._has_line_for_each else ""
         self._write("\n".join(wrapped(f"Exploring {counted(len(self._suite), 'small cluster')}{legend}:")) + "\n")
 
     def add(self, exploration: Exploration, result: Result | None) -> None:
@@ -82,14 +82,14 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in exhaustive)
         sentences.append(f"{counted(len(exhaustive), 'exploration')} of at most {servers} and {terms} (see --list)")
         if restricted:
-            sentences.append(f"{restricted} of them with preselected candidates or cut links")
+            sentences.append(f"elections or links are restricted in {counted(restricted, 'exploration')}")
     if tours := len(finished) - len(exhaustive):
         sentences.append(f"{counted(tours, 'tour')} (scripted runs, plus all one-step detours)")
     if variant:
         sentences.append(describe_variant(variant))
     rows = row("bounds", ";\n".join(sentences))
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
-        rows += row("note", "in liveness checks, cut links heal and any server may campaign")
+        rows += row("note", "the liveness checks do not restrict elections or links")
     if not results.overall.complete:
         held = [part.name for part, result in finished if without_difference_property(result).verdict == "holds"]
         rows += wrapped_list(held, ",", row_prefix("hold"))

@@ -69,12 +69,13 @@ def explorer(
     properties hold. You can also let the cluster run by itself, take servers down, cut links, and search for steps that
     lead to a given state.
 
-    While you step by hand, terms, writes, crashes and heartbeats are unlimited, unless you pass an option such as
-    --terms. The default limits shown below apply when the explorer searches for a state. Other events, such as reads,
-    are off until you enable them with an option such as --reads.
+    When you step by hand, terms, writes, crashes and heartbeats are unlimited. When the explorer searches for a state,
+    it uses the default limits shown below. A limit that you set, such as --terms 3, applies in both cases. Some events
+    must be enabled first: for example, reads need --reads.
 
-    If you open a saved counterexample, you can go back to any step and try a different one. If `judge adapter` saved
-    the file, you need --adapter for this. A trace (a log of the servers' steps) is view-only.
+    In a saved counterexample, you can go back to any step and try a different one. If the counterexample comes from
+    another Raft library, pass --adapter so that the explorer can run that library. You can also view a trace (a log of
+    the servers' steps), but you cannot change its steps.
 
     Examples:
       raftproof explorer

@@ -249,7 +249,7 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
                 settings_by_clause[f"If {condition}, {words}"].append(SETTING_NAMES[setting.pre_vote])
     effort = f"based on {RUNS_PER_ALTERNATIVE} random runs per case"
     if settings_by_clause:
-        yield f"The outcome depends on the state when the fault begins ({effort}):"
+        yield f"With a different starting state, the outcome would change ({effort}):"
     elif all(setting.alternatives and setting.forecast.outcome != "may not resume" for setting in answer.settings):
         server = "one more server" if answer.scenario.stale else "a server"
         cases = f"if another server starts as leader, or if {server} has missed a write"

@@ -25,12 +25,12 @@ TABLE = o.OptionGroup("The table of failures")
 
 SERVERS = CLUSTER.option(
     "N",
-    "The number of servers. [default: 3 if you specify a fault such as --cut, otherwise try every cluster size up to "
-    "--max-servers]",
+    "The number of servers. [default: every cluster size up to --max-servers, or 3 if you specify a fault such as "
+    "--cut]",
 )
 PRE_VOTE = CLUSTER.flag(
-    "Use PreVote: a server starts an election only if it could win. [default: try both on and off if you specify a "
-    "fault such as --cut, otherwise off]"
+    "Use PreVote: a server starts an election only if it could win. [default: off; if you specify a fault such as "
+    "--cut, both settings are compared]"
 )
 CUT = FAULT.option(
     "LINKS", "Cut these links. 0-2 cuts both directions between s0 and s2; '1>0' drops only the messages from s1 to s0."
@@ -47,7 +47,7 @@ RUN_COUNT = FAULT.option(
     "a run takes]",
 )
 MAX_SERVERS = TABLE.option(
-    "N", "The largest cluster size in the table of survivable failures. [default: 5, or 3 if you use --changes]"
+    "N", "The largest cluster whose fault tolerance is checked. [default: 5, or 3 if you use --changes]"
 )
 PICTURE = o.OUTPUT.option("FILE", "Draw the servers and the cut links in this SVG file.")
 
@@ -92,8 +92,8 @@ def fault_tolerance(
     failures each cluster size survives. For a deployment with zones, use `raftproof prove quorum`.
 
     Exit codes:
-      0  writes continue or resume (with no fault given: each cluster survives the expected failures)
-      1  writes keep stopping or might never resume (with no fault given: the table has an unexpected result)
+      0  writes continue or resume (for the table: every majority can commit, and no minority can)
+      1  writes keep stopping or might never resume (for the table: a majority cannot commit, or a minority can)
       2  invalid options
       3  inconclusive: a limit was reached, or Ctrl-C
 

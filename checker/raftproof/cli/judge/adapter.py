@@ -52,7 +52,9 @@ ONLY = SUITE.option(
     "library's own timers. `explorations` searches the states of small clusters.",
 )
 SERVERS = SUITE.option(
-    "N", "Test only clusters that start with N servers. [default: 1 to 7, or 3 if you set a bound such as --terms]"
+    "N",
+    "Test only clusters that start with N servers. The usual tests use 1 to 7 servers. Options such as --terms "
+    "run one exhaustive search instead, which uses 3 servers by default.",
 )
 SEED = SUITE.option("N", "The random seed. With the same seed, raftproof sends the same requests to the adapter.")
 BASELINE = JUDGING.option(
@@ -68,12 +70,12 @@ WRITE_BASELINE = JUDGING.option(
 COVERAGE = o.OUTPUT.option(
     "PACKAGE",
     "Report which code in this Python package never ran (repeatable). For a Go library, build the adapter with "
-    "-cover instead.",
+    "`go build -cover` instead.",
 )
 EXPLORATION = SINGLE.option(
     "NAME",
-    "Run only this exploration, a search of every state of one small cluster. To see the names that you can use, run "
-    "the command with --verbose and without this option.",
+    "Run only the exhaustive search with this name. Each search explores every state of one small cluster. To see the "
+    "names, do a full run with --verbose.",
 )
 MAX_STATES = SINGLE.option("N", "Stop the exploration after this many states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
@@ -120,9 +122,9 @@ def adapter(
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
     events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    The cluster must also recover when the faults stop. To test this, raftproof returns to unusual states from earlier
-    runs, and lets at least a majority of the servers run without faults. These servers must elect a leader, commit an
-    entry, and catch up with the leader's log.
+    The cluster must also recover when the faults stop. To test this, raftproof recreates unusual states that it saw in
+    earlier runs, and then lets a majority of the servers, or more, run without faults. These servers must elect a
+    leader, commit an entry, and catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
     was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If
@@ -133,7 +135,7 @@ def adapter(
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: Ctrl-C, a limit, or an adapter that fails its self-check
-      4  vacuous: the exploration that you chose never reached a situation it should test
+      4  vacuous: with your bounds, a required situation (such as an election) never occurred
       5  deviates: some steps are not in the specification, but no property is violated
 
     Examples:

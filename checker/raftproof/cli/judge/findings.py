@@ -23,7 +23,7 @@ ReplayOption = Annotated[
 ]
 SaveReportOption = Annotated[
     Path | None,
-    o.OUTPUT.option("DIR", "Save an HTML report with pictures, and each finding's schedule, in this folder."),
+    o.OUTPUT.option("DIR", "Save an HTML report in this folder, along with a file to replay each finding."),
 ]
 JunitOption = Annotated[Path | None, o.OUTPUT.option("FILE", "Write the result as JUnit XML.")]
 

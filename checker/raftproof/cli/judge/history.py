@@ -46,9 +46,9 @@ MODEL = STORE.option(
 )
 CONSISTENCY = STORE.option(
     "LEVEL",
-    "The consistency level to check, usually linearizable or sequential. Counters, queues, sets and banks also have "
-    "the weaker level `invariants`, which checks simple rules, for example that a bank's total never changes. "
-    "Counters and sets also have `final-reads`, which checks only the reads marked as final, as Maelstrom does. For "
+    "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, you can "
+    "choose `invariants` to check only simple rules, for example that a bank's total never changes. For a counter or "
+    "set, you can choose `final-reads` to check only the reads that the history marks as final, as Maelstrom does. For "
     f"transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level that the --model "
     "supports]",
 )
@@ -57,7 +57,7 @@ INITIAL = STORE.option(
 )
 CONFIGURATIONS = o.LIMITS.option(
     "N",
-    "Give up after trying N partial orderings of the operations. The verdict is then inconclusive.",
+    "Give up after N steps of the search for a valid operation order. The verdict is then inconclusive.",
 )
 PICTURE = o.OUTPUT.option(
     "FILE", "Draw the operations in an .svg or .html file. The HTML file also contains the report.", "--picture"

@@ -11,6 +11,8 @@ from raftproof.junit import JunitCase, junit_xml
 UNREADABLE = "unreadable"
 """Takes the place of a verdict if a file is invalid. The other files are still judged."""
 
+PARTICIPLES = {"accept": "accepted", "reject": "rejected"}
+
 WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "deviates", "accept")
 """A violation comes first: it is certain, whatever the other files contain."""
 
@@ -59,7 +61,9 @@ def progress_line(reports: Sequence[FileReport], total: int) -> str:
 
 def summary_line(reports: Sequence[FileReport]) -> str:
     counts = Counter(report.verdict for report in reports)
-    listed = ", ".join(f"{counts[verdict]} {verdict}" for verdict in WORST_FIRST if verdict in counts)
+    listed = ", ".join(
+        f"{counts[verdict]} {PARTICIPLES.get(verdict, verdict)}" for verdict in WORST_FIRST if verdict in counts
+    )
     if with_gaps := sum(report.has_gaps for report in reports):
         listed += f" ({with_gaps} with gaps)"  # only accepts have gaps, and they are listed last
     advice = "\nTo see a counterexample, run the command on a single file." if "reject" in counts else ""

@@ -11,8 +11,7 @@ NetworkOption = Annotated[
     JUDGING.option(
         "NAME",
         "The message faults to allow: duplicating (loss, duplication and reordering), unordered (loss and reordering) "
-        "or fifo (loss only). [default: whichever the trace or the adapter declares, or duplicating if none is "
-        "declared]",
+        "or fifo (loss only). [default: duplicating, unless the trace or the adapter declares another network]",
     ),
 ]
 AllowOption = Annotated[
@@ -20,7 +19,7 @@ AllowOption = Annotated[
     JUDGING.option(
         "GUARD",
         "Accept steps that break this guard (repeatable). A guard is a precondition of an action in the Raft "
-        "specification; copy its name from the report. To waive all harmless guards of an action at once, name the "
-        "action, such as Timeout. A guard is harmless if the safety proof does not need it.",
+        "specification; copy its name from the report. If you name a whole action, such as Timeout, only its "
+        "safety-critical guards are still checked.",
     ),
 ]

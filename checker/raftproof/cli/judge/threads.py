@@ -65,10 +65,10 @@ WithoutOption = Annotated[
     list[str] | None,
     SUITE.option(
         "KIND",
-        f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. Here, `writes` are client "
-        "commands, `pauses` are stalls of one goroutine, and `transfers` are leadership transfers. `late-requests` "
-        "are RPC requests that arrive up to 2 s late. `held-replies` are delays and stalls so long that a reply can "
-        "arrive several terms late. You cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
+        f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. The less obvious kinds are "
+        "`writes` (client commands), `pauses` (one goroutine stalls), `late-requests` (RPC requests arrive up to 2 s "
+        "late), `held-replies` (replies are handled several terms late) and `transfers` (leadership transfers). "
+        "You cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
     ),
 ]
 LogOption = Annotated[

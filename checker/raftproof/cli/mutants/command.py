@@ -27,8 +27,8 @@ def mutants(
     list_only: Annotated[
         bool,
         o.OUTPUT.flag(
-            "List the mutants instead of checking them. The list says what each mutant changes, and where the bug "
-            "comes from.",
+            "List the mutants instead of checking them. A mutant is a version of Raft with a deliberate bug. The list "
+            "describes each bug and where it comes from.",
             "--list",
         ),
     ] = False,
@@ -45,8 +45,8 @@ def mutants(
     violation of the expected property, such as Election Safety, and as a step that the specification forbids. For bugs
     outside the specification's scope, the property violation is enough. --list shows what is expected of each mutant.
 
-    If you pass --rules, each mutant changes your subclass instead of our Raft. If you check a single mutant, --verbose
-    prints its counterexample.
+    To plant the bugs in your own Python subclass of Raft, pass --rules. To see a counterexample, name a single mutant
+    and pass --verbose.
 
     Exit codes:
       0  every mutant behaves as expected

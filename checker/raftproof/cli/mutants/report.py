@@ -23,7 +23,7 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
     for mutant in mutants:
         effect = f'Violates the property "{mutant.violates}"' if mutant.violates else "Harmless: violates no property"
         if mutant.action:
-            effect += f", and deviates from the specification's {mutant.action} action"
+            effect += f", and deviates from the specification (action {mutant.action})"
         facts = [mutant.description, f"{effect}.", *invisibility_note(mutant), f"Source: {mutant.source}"]
         paragraphs.append("\n".join([mutant.name, *wrapped("\n".join(facts), INDENT)]))
     return "\n\n".join(paragraphs)
@@ -42,7 +42,7 @@ def result_summary(row: CheckedMutant) -> str:
     else:
         outcome = "passes" if row.result.verdict == "holds" else f"is {row.result.verdict}"
     symbol = "✓" if row.is_as_expected else "?" if row.is_inconclusive else "✗"
-    return f"{symbol} {row.mutant.name} {outcome}"
+    return f"{symbol} {row.mutant.name} {outcome}{', as expected' if found and row.is_as_expected else ''}"
 
 
 def result_lines(row: CheckedMutant) -> Iterator[str]:
@@ -76,7 +76,7 @@ def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbos
         details = "the counterexample" if found else "each mutant's result and bounds"
         is_complete = not found and len(rows) <= MAX_DETAILED_MUTANTS
         hint = "" if is_complete else f" To see {details}, add --verbose."
-        lines += [*wrapped(f"Not covered: behaviours outside the bounds of each mutant.{hint}"), ""]
+        lines += [*wrapped(f"Not covered: behaviours beyond the bounds used to check each mutant.{hint}"), ""]
     return "\n".join([*lines, *wrapped(verdict_line(rows, unchecked))])
 
 
@@ -93,7 +93,7 @@ def verdict_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str
     bugs = sum(mutant.violates is not None for mutant in expected)
     successes = []
     if bugs:
-        successes.append(f"found {counted(bugs, 'known bug')}")
+        successes.append(f"caught {counted(bugs, 'planted bug')}")
     if len(expected) > bugs:
         successes.append(f"accepted {counted(len(expected) - bugs, 'harmless change')}")
     if successes:

@@ -132,18 +132,17 @@ def prove(
     every action, and implies the safety properties. The command takes only seconds, because Z3 rechecks stored proofs
     instead of searching for new ones.
 
-    `prove code` proves that the Python source of the Raft core, or of your --rules subclass, follows the specification
-    in every step. It also proves that the code raises no exception, writes its state to disk before relying on it, and
-    applies committed entries in order.
+    `prove code` proves that raftproof's Python implementation of Raft follows the specification in every step. It also
+    proves that the code raises no exception, writes its state to disk before relying on it, and applies committed
+    entries in order. To prove your own variant, subclass the implementation and pass the subclass with --rules.
 
     `prove liveness` proves that a cluster elects a leader and answers all requests, as long as a quorum of servers is
     up and fully connected. The proof assumes partial synchrony and randomized timeouts. If your --rules subclass
     defines its own timers, the result is inconclusive.
 
     `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
-    change the code with --rules or --mutant, the command also tries to prove that the theorem still applies. A safety
-    theorem applies if the code follows the specification. A liveness theorem applies if every step meets the
-    assumptions of the liveness proof.
+    pass --rules or --mutant (a known bug), the command also tries to extend the theorem to the modified code. For
+    safety, that code must follow the specification; for liveness, it must meet the assumptions of the liveness proof.
 
     Exit codes:
       0  proved

@@ -196,7 +196,7 @@ class PropertyReporter(Reporter):
         lines: list[str] = []
         shown = 0
         for lemma in lemmas:
-            name = f"{lemma.name} (a lemma for the action {lemma.action})" if lemma.action else lemma.name
+            name = f"{lemma.name} (a lemma for {lemma.action})" if lemma.action else lemma.name
             lemma_lines = wrapped(
                 f"{name}: {lemma.meaning or 'An intermediate step.'}", f"{SYMBOLS['proved']} ", INDENT
             )

@@ -59,7 +59,7 @@ def refutation_lines(found: Refutation) -> Iterator[str]:
     decisions = [call for call in replay.calls if type(call.result) in (bool, int)]
     if decisions:
         texts = (f"{call.place.function.rpartition('.')[2]} → {call.result}" for call in decisions)
-        yield from labelled("Rules", ", ".join(dict.fromkeys(texts)))
+        yield from labelled("Calls", ", ".join(dict.fromkeys(texts)))
     if isinstance(replay.result, core.Step) and isinstance(replay.result.state, core.ServerState):
         after = msgspec.structs.asdict(replay.result.state)
         before = msgspec.structs.asdict(replay.before)

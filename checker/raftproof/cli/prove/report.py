@@ -123,8 +123,8 @@ class Reporter:
         if outcome.verdict == "proved" and not self.verbose:
             return []
         # A statement on its own would read as a success.
-        title = outcome.name if outcome.verdict == "proved" else f"{outcome.name} (not proved)"
-        text = f"{title}: {outcome.meaning}"
+        statement = outcome.meaning if outcome.verdict == "proved" else f'could not prove "{outcome.meaning}"'
+        text = f"{outcome.name}: {statement}"
         if self.verbose:
             queries = f"{counted(outcome.queries, 'query', 'queries')}, " if outcome.queries else ""
             text += f" ({queries}{outcome.seconds:.2f} s)"
@@ -186,9 +186,9 @@ class Reporter:
         failure = listed(names)
         if self.refutation:
             theorems = listed([theorem_phrase(name) for name in names])
-            failure = f"a step that runs {self.refutation.place.function} violates {theorems}"
+            failure = f"the code violates {theorems} (see {self.refutation.place.function})"
         if self.verdict == "deviates":
-            return f"DEVIATES: {failure}. The changed rules are not proved."
+            return f"DEVIATES: {failure}. The proof does not apply to the changed rules."
         return f"REFUTED: {failure}."
 
     def open_theorems_text(self) -> str:

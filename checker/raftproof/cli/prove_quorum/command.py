@@ -99,23 +99,23 @@ REPLACE = CHANGE.option(
 )
 TO = CHANGE.option(
     "ZONES",
-    "Plan how to move to this new deployment. Write it as for --zones or --servers, such as 2,2,1. If a zone ends up "
-    "with fewer servers, its failed servers are the first to be removed.",
+    "Plan how to move to this new deployment. For example, `--servers 3 --to 5` adds two servers, and "
+    "`--zones 1,1,1 --to 2,2,1` adds one to each of the first two zones. If you lower a count, the servers listed "
+    "in --down are removed first. You can also list the servers by name, as in `--to a,b,d`.",
 )
 TO_RULE = CHANGE.option("RULE", "Plan how to switch to this quorum rule, for both elections and commits.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag(
-    "Plan without joint consensus, and change one server at a time, as etcd's API does.", "--no-joint"
+    "Plan membership changes one server at a time, like etcd, without joint consensus.", "--no-joint"
 )
 TEMPORARY = CHANGE.option(
     "ZONES",
-    "Zones where --replace or --to may add a temporary server. Some changes are safe only with an extra server, "
-    "which is removed again afterwards. Each zone that you list, existing or new, can hold one such server. Write "
-    "'none' to forbid temporary servers. [default: all zones]",
+    "Zones where a temporary server may be added (at most one per zone), or 'none'. Some membership changes need "
+    "temporary servers to stay safe. You may name new zones. [default: all zones]",
 )
 PICTURE = o.OUTPUT.option(
     "FILE",
-    "Draw the deployment in this SVG file, showing its zones, its failed servers, and any quorums that do not overlap.",
+    "Draw the servers and zones in this SVG file. The picture marks failures, and any quorums that do not overlap.",
 )
 
 ROLES = ("witness", "learner")
@@ -169,29 +169,31 @@ def prove_quorum(
     write is lost. By default, the deployment must survive the loss of one server; use --survive to require something
     else.
 
+    --zones gives the number of servers in each zone, as in --zones 2,2,1. To add regions or racks, use names of the
+    form REGION/ZONE or REGION/ZONE/RACK. For example, eu/west=2,us/east=1 puts two servers in the zone "west" of the
+    region "eu", and one in the zone "east" of the region "us".
+
+    To describe a real cluster, save the JSON output of etcdctl or kubectl, and pass the file to --servers, --zones or
+    --down (which marks servers as already failed). Pass - to read standard input.
+
     With --replace or --to, the command plans how to change a deployment: it finds a safe sequence of membership
     changes, or proves that there is none. Add --verbose to get the plan as a script of etcdctl commands.
 
-    This command only reasons about which servers form a quorum, and does not run a cluster. To run the implementation
-    with failed servers, use `raftproof fault-tolerance`.
+    To try quorums other than majorities, pass a formula, as in --rule '(2*n)//3 + 1'. The formula computes the quorum
+    size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. Without a deployment,
+    the command proves that the formula is safe for every n, or shows the smallest counterexample. The proof also covers
+    membership changes in which one server joins or leaves.
 
-    --zones gives the number of servers in each zone. To add regions or racks, use names of the form REGION/ZONE or
-    REGION/ZONE/RACK. For example, eu/a=2,us/a=1 puts two servers in zone a of region eu, and one in zone a of us.
-
-    --servers, --zones and --down also read the JSON output of etcdctl and kubectl, from files or standard input (-).
-
-    To try quorums other than majorities, pass a RULE, as in --rule '(2*n)//3 + 1'. This formula computes the quorum
-    size from n, the number of voters. Formulas may use + - * // %, min, max, and 'a if n > 3 else b'. If you describe
-    no deployment, the command proves that the formula is safe for every n, or shows the smallest counterexample. The
-    proof also covers membership changes in which one server joins or leaves.
-
-    Instead of a size, a RULE can say exactly which servers form a quorum. Combine the names of servers and zones with
+    Instead of a size, --rule can say exactly which servers form a quorum. Combine the names of servers and zones with
     majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes, write
     2*s0. If a rule makes Raft unsafe, the report includes a command that you can run to see the violation.
 
     If you give no options, the command proves theorems about the implementation's quorum functions. For example, it
     proves that any two quorums share a server, that 2k+1 servers survive k failures, and that you need at least three
     zones to survive the loss of any one zone.
+
+    This command reasons about quorums without running a cluster. To run the implementation with failed servers, use
+    `raftproof fault-tolerance`.
 
     Exit codes:
       0  proved: quorums overlap, and the deployment survives the failures that you asked about

@@ -70,7 +70,7 @@ def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
         if outcome.verdict == "refuted" and outcome.name.startswith(SURVIVES_LOSS):
             text = sentence(outcome.detail).removesuffix(".")
         elif outcome.verdict == "refuted" and outcome.detail:
-            text = f'"{outcome.name}" is false: {outcome.detail}'
+            text = f'"{outcome.name}" is false. Counterexample: {outcome.detail}'
         texts.append((SYMBOLS[outcome.verdict], text))
     yield ""
     for symbol, text in dict.fromkeys(texts):  # several losses may fail for the same reason
@@ -280,7 +280,7 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
         table.add_row('chance of "yes"', *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
-        yield from wrapped('Each "(lose ...)" is an example of a loss that causes the "no".')
+        yield from wrapped('Each "no" is followed by an example of what would have to fail.')
     if limit := describe_limit(result):
         yield from ("", *wrapped(limit))
     if result.availability:
@@ -360,10 +360,9 @@ def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) ->
 
 def refusal_lines(result: PlanResult) -> Iterator[str]:
     if refusal := result.etcd_refusal(result.plan):
-        subject = "Older versions of etcd" if refusal.only_older_versions else "With its default settings, etcd"
         plans = "every safe plan" if result.etcd_refuses_all else "this plan"
         yield ""
-        yield from wrapped(f"{subject} would refuse {plans}: {refusal.reason}. {refusal.remedy}")
+        yield from wrapped(f"By default, {refusal.reason}, which rules out {plans}. {refusal.remedy}")
 
 
 def etcdctl_commands(result: PlanResult) -> list[str] | None:
@@ -381,7 +380,7 @@ def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
         other = "/".join(["other"] * (start.zone_of(start.servers[0]).count("/") + 1))
         yield f"A temporary server in another zone may help: try --temporary {other}."
     if not start.down and {*start.voters} - {*end.voters}:
-        yield "If a server has failed, name it in --down, because the safe order may differ."
+        yield "If a server has failed, pass it to --down, which may change the plan."
 
 
 def plans_document(result: PlanResult) -> dict[str, Any]:

@@ -37,8 +37,8 @@ CUT = CLUSTER.option(
 )
 SECONDS = RUNS.option(
     "SECONDS",
-    "How long each run injects faults. With --simulated, this is the total time instead: raftproof keeps starting "
-    "new runs until the time is up, unless you set --runs.",
+    "How long each run injects faults. With --simulated, this is the total time for all runs instead. If you give "
+    "both --simulated and --runs, this option is ignored.",
 )
 SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")
@@ -74,7 +74,7 @@ def torture(
     With --simulated, the servers run on virtual disks and virtual TCP, and a run takes a few seconds. The faults
     include lost, duplicated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes.
     The same seed gives the same run, byte for byte. If a run fails, raftproof tries to reproduce the failure with fewer
-    faults. Besides the key-value server, each simulated run also tests raftimpl, raftproof's Raft library.
+    faults. Each simulated run tests both raftproof's key-value server and its Raft library, raftimpl.
 
     `raftproof docs guides/torture` lists all faults and checks.
 

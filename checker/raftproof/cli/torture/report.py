@@ -23,14 +23,15 @@ CHECKS = (
     "the final store contains every acknowledged write exactly once, at the revision reported to the client",
     "every read, even a stale one, returned the correct data for the revision that it reported",
     "after the last fault, writes succeed on all servers, leases expire, and all stores are equal",
-    "writes continue while links stay cut, if a quorum is fully connected (with --simulated or --cut)",
+    "a fully connected quorum keeps writing while other links stay cut (with --simulated or --cut)",
     "a watch receives every change to its server's store once, in order (simulated runs only)",
     "clients see only committed membership changes, and a restart never lowers the revision (simulated runs only)",
-    "any majority of the voters can write on its own, and has all acknowledged writes (simulated runs only)",
+    "with only a majority running, writes succeed and no acknowledged write is lost (simulated runs only)",
     "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start (simulated runs only)",
-    "no call hangs, stopped nodes close their files, and nodes restart after a power failure (simulated runs only)",
-    "comparing replicas detects corrupted state, with no false alarms (simulated runs only)",
-    "the library deduplicates by request id, and recovers from long faults and interruptions (simulated runs only)",
+    "calls never hang; stopped nodes close their files; nodes can restart after a power failure (simulated runs only)",
+    "corrupted state is detected by comparing replicas, with no false alarms (simulated runs only)",
+    "a request id is applied only once; library nodes survive long faults and interrupted recoveries "
+    "(simulated runs only)",
 )
 
 TOTALS_TITLES = {"operations": "Requests", "outcomes": "Outcomes", "faults": "Faults", "servers": "Events"}
@@ -40,6 +41,8 @@ COUNTER_LABELS = {
     "fail": "failed",
     "info": "unknown",
     "cut": "cut link",
+    "concurrent operators": "concurrent admin calls",
+    "interrupted writes": "interrupted disk writes",
     "crash within a change": "crash during a membership change",
     "crash within a sync": "crash during fsync",
     "failing machine": "failing state machine",
@@ -164,10 +167,10 @@ def summary_lines(series: TortureSeries) -> Iterator[str]:
     for title, text in rows.items():
         yield from wrapped(text, f"{title + ':':10}")
     if series.verdict != "violated":
-        real_world = ", real disks and sockets" if series.plan.seconds is None else ""
+        real_world = "real disks, real sockets, and " if series.plan.seconds is None else ""
         yield ""
         yield from wrapped(
-            f"Not covered: schedules that these random runs did not try{real_world}. "
+            f"Not covered: {real_world}schedules that these random runs did not try. "
             "To list all faults and checks, add --verbose."
         )
 

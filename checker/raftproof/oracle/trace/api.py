@@ -44,8 +44,7 @@ def judge_trace(
             which may lose, duplicate and reorder messages.
         progress: Called regularly with the number of events checked and the elapsed seconds.
         allow: Which deviations from the specification to tolerate. For example, "campaign-as-learner" lets a non-voter
-            start an election. You can also name a kind of step, such as "Timeout", to tolerate all its harmless
-            deviations. docs/reference/guards.md lists the names, and says which deviations are harmless.
+            start an election. docs/reference/guards.md lists the names, and explains how to tolerate a whole group.
         strict: Whether to reject the trace at its first deviation, unless `allow` tolerates that deviation. Traces in
             the etcd format are always checked strictly.
         observe: Called as `observe(validator, line)` after each line is checked. `validator` is the object that does

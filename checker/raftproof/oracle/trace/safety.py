@@ -26,7 +26,7 @@ from raftproof.wording import counted
 NO_MEMBERS = msg.TraceConfiguration()
 
 DURABILITY = {
-    False: "servers write to disk before sending messages, but a leader may replicate entries while it writes them",
+    False: "servers write to disk before sending messages, but a leader may send entries before they reach its disk",
     True: "data that is reported to be on disk survives every crash",
 }
 """The assumption without and with pending writes."""

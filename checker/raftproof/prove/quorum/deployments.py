@@ -282,9 +282,9 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
     """Parse a string that assigns servers to zones.
 
     Args:
-        text: A comma-separated list of zones. Each zone is either a number of servers, or server names joined by "+".
-            To name a zone, prefix it with "name=". Examples are "2,2,1", "east=2,west=1", "east=a+b,west=c" and
-            "eu/a=2,eu/b=1,us/a=2". The default names are z0, z1, ... for zones and s0, s1, ... for servers.
+        text: A comma-separated list of zones. For each zone, give a server count ("2,2,1") or server names ("a+b,c").
+            You can name the zones ("east=2,west=1"), and group them into regions ("eu/east=2,us/west=1").
+            The default names are z0, z1, ... for zones and s0, s1, ... for servers.
         earlier: The servers that each zone had before a membership change. Pass this argument so that existing servers
             keep their names. For example, if zone east had the servers a, b and c, then "east=2" means a and b.
 

@@ -96,10 +96,10 @@ def refusal_to_add(
     if not down:
         return None
     refuses = f"refuses to add {server} while {listed(down)} {'is' if len(down) == 1 else 'are'} down"
-    remedy = f"Bring {listed(down)} back first, or remove or replace all failed voters in the same change."
+    remedy = f"Bring {listed(down)} back first, or ask for a plan that removes or replaces every failed voter."
     if 2 * (len(voters) - len(down)) <= len(voters) + 1:
         return EtcdRefusal(f"etcd {refuses}", remedy)
-    return EtcdRefusal(f"etcd before 3.5.30 or 3.6.11 {refuses}", remedy, only_older_versions=True)
+    return EtcdRefusal(f"older etcd (before 3.5.30, or 3.6.0 to 3.6.10) {refuses}", remedy, only_older_versions=True)
 
 
 def find_refusal(requests: Sequence[MemberRequest], start: Deployment) -> EtcdRefusal | None:

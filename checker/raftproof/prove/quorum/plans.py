@@ -86,8 +86,8 @@ class PlanResult:
             decide. If the members were read from `etcdctl member list`, "refuted" can also mean that etcd would refuse
             every safe plan.
         survive: The failures that the cluster must survive at every stage of the change, such as losing any one zone.
-        plans: The plans that were tried, simplest first. If the initial or the target cluster is itself unsafe, there
-            is just one item, whose `flaw` explains why.
+        plans: The plans that were tried, simplest first. If the initial or the target cluster already has disjoint
+            quorums or cannot survive those failures, the list holds one placeholder plan whose `flaw` says so.
         has_no_order: True if adding and removing the servers one at a time is unsafe in every order.
         inconclusive_reason: Why the search gave up, if the verdict is "inconclusive".
         temporary: The zones that have room for a temporary server during the change. For example, `("east", "east")`
@@ -463,7 +463,7 @@ class Planner:
                 if failure.lost:
                     names = (*failure.zones, *failure.servers)
                     verb = "fails" if len(names) == 1 else "fail"
-                    text = f"if {listed(names)} then {verb}, {describe_effects(failures, failure)}"
+                    text = f"if {listed(names)} {verb} next, {describe_effects(failures, failure)}"
                 yield Flaw(text, failure)
         for overlap in overlaps_of(deployment):
             if split := split_quorums(self._search, overlap, deployment, deployment):

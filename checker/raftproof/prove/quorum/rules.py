@@ -77,8 +77,10 @@ class DisjointQuorums:
     def with_cluster_size(self) -> str:
         """Return a clause that says in which cluster the two quorums occur, and what is wrong with them."""
         cluster = f"a cluster of {counted(self.servers, 'server')}"
-        setting = f"when s{self.servers} joins {cluster}" if self.added else f"in {cluster}"
-        return f"{setting}, the quorums {replace(self, added=0).as_clause()}"
+        if not self.added:
+            return f"in {cluster}, the quorums {self.as_clause()}"
+        quorums = f"the old quorum {in_words(self.first)} and the new quorum {in_words(self.second)}"
+        return f"when s{self.servers} joins {cluster}, {quorums} are disjoint"
 
     def as_clause(self) -> str:
         """Return text that says what is wrong with the two quorums, such as "{s0} and {s1} are disjoint"."""
@@ -307,7 +309,7 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
     if pair is not None:
         sizes = [f"{each.servers:,}" for each in executed[1:LISTED_SIZES]] + ["..."] * (len(executed) > LISTED_SIZES)
         detail = pair.with_cluster_size()
-        detail += f"; this also happens for n = {', '.join(sizes)}" if sizes else ""
+        detail += f"; this also happens for cluster sizes {', '.join(sizes)}" if sizes else ""
     elif verdict == "inconclusive":
         detail = f"{detail}; true for n <= {CHECKED_UP_TO:,}"
     return TheoremResult(

@@ -124,7 +124,7 @@ class DeploymentResult:
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
     yield CRASH_FAULTS
     if deployment.down:
-        yield f"{down_text(deployment)} permanently; any other failures are additional"
+        yield f"{down_text(deployment)} permanently; failure counts refer to other servers"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:

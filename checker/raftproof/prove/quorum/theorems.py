@@ -102,7 +102,7 @@ def least_majority() -> Iterator[Query]:
 
 @theorem(
     TWO_QUORUMS_SHARE_A_SERVER,
-    "For every n >= 1, any two sets of at least majority(n) of n servers share a server.",
+    "In every cluster of n >= 1 servers, any two sets of at least majority(n) servers overlap.",
     "Raft paper, sections 5.2 and 5.4.3",
 )
 def quorums_overlap() -> Iterator[Query]:
@@ -130,7 +130,7 @@ def sizes_overlap(first: Callable[[Any], Any], second: Callable[[Any], Any]) -> 
 
 @theorem(
     "No smaller quorum is safe",
-    "For every n >= 1 and every q < majority(n), n servers contain two disjoint sets of q servers.",
+    "For every n >= 1 and every q < majority(n), a cluster of n servers has two disjoint sets of size q.",
     "Raft paper, section 5.2",
 )
 def smaller_quorums_miss() -> Iterator[Query]:
@@ -185,7 +185,7 @@ def exactly(size: str, servers: Any, most: str, failures: Any, bound: Any) -> It
 
 @theorem(
     "2k servers survive no more failures than 2k-1 servers",
-    "For every k >= 1, 2k servers survive as many failures as 2k-1, and no more.",
+    "For every k >= 1, 2k servers survive exactly as many failures as 2k-1 servers.",
     "Raft paper, section 5.1",
 )
 def even_adds_nothing() -> Iterator[Query]:
@@ -196,7 +196,7 @@ def even_adds_nothing() -> Iterator[Query]:
 
 @theorem(
     "Adding or removing one server is safe",
-    "For every n >= 1, any quorum in a cluster of n servers overlaps any quorum after one more server joins.",
+    "For every n >= 1, when a server joins a cluster of n servers, any old quorum overlaps any new quorum.",
     "thesis, section 4.1, Figure 4.3",
 )
 def one_server_changes() -> Iterator[Query]:
@@ -226,7 +226,7 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
 
 @theorem(
     "Adding or removing two servers at once is unsafe",
-    "If two servers join at once, an old and a new quorum can be disjoint, but only if the cluster size is odd.",
+    "When n servers grow to n+2 in one step, an old and a new quorum can be disjoint if and only if n is odd.",
     "Raft paper, section 6, Figure 10; thesis, section 4.1",
 )
 def two_servers_change() -> QueryResult:
@@ -258,7 +258,7 @@ def smallest_two_server_change() -> str:
 @theorem(
     "Joint quorums overlap with all others",
     "A joint quorum has majorities of both the old and new servers. It shares a server with every joint quorum, and "
-    "with every majority of the old or of the new servers.",
+    "with every old majority and every new majority.",
     "Raft paper, section 6; thesis, section 4.3",
 )
 def joint_quorums_overlap() -> Iterator[Query]:
@@ -336,7 +336,7 @@ def survives_a_zone() -> Iterator[Query]:
 @theorem(
     "Committed writes survive losing a zone that holds up to half of the voters",
     "If a zone holds at most half of the voters, every majority includes a server outside that zone. A larger zone "
-    "contains a whole majority.",
+    "can commit a write on its own.",
     "Raft paper, section 5.4.3",
 )
 def keeps_writes_without_a_zone() -> Iterator[Query]:
@@ -368,7 +368,8 @@ class OpaqueIndex:
 
 @theorem(
     f"The highest index held by a quorum is computed correctly (up to {MAX_EXECUTED_SERVERS} servers)",
-    f"For n <= {MAX_EXECUTED_SERVERS} only: greatest_index_held_by returns the highest index on enough servers.",
+    f"greatest_index_held_by returns the highest log index that a given number of servers have stored. "
+    f"This is proved only for up to {MAX_EXECUTED_SERVERS} servers.",
     "Raft paper, Figure 2, Rules for Servers: Leaders",
 )
 def greatest_index() -> QueryResult:

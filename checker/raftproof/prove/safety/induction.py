@@ -105,9 +105,9 @@ def prove_raft(
     The proof assumes that any two quorums share a server. `prove_quorums` proves this assumption.
 
     Args:
-        certificate: Hints from an earlier run that speed up the proof. A wrong hint cannot lead to a false proof,
-            because Z3 still checks every proof obligation. By default, the hints shipped with raftproof are used.
-            Pass `{}` to search for all proofs from scratch.
+        certificate: Proofs saved from an earlier run, which make this run faster. Z3 rechecks them, so a wrong
+            certificate cannot lead to a false proof. By default, the certificate shipped with raftproof is used. Pass
+            `{}` to search for all proofs from scratch.
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total number of obligations, and the name of the
             next obligation.
@@ -116,8 +116,8 @@ def prove_raft(
             the outcomes, so that they are not lost if the proof is interrupted.
 
     Returns:
-        The outcome of each theorem, and the proofs that were found. To reuse these proofs in a later run, call the
-        result's `certificate` method.
+        The outcome of each theorem, and the proofs that were found. The result's `certificate` method returns these
+        proofs in the form that a later call accepts.
 
     Raises:
         ModelError: The specification is not well formed.

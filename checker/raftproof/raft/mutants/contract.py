@@ -14,7 +14,7 @@ def without(step: core.Step, kind: type) -> core.Step:
 
 
 @mutant(
-    properties.STATE_MACHINE_SAFETY, Bounds(terms=1, writes=0), "the paper's Figure 2, All servers", invisible=OUTPUTS
+    properties.STATE_MACHINE_SAFETY, Bounds(terms=1, writes=0), "Raft paper, Figure 2 (All servers)", invisible=OUTPUTS
 )
 class FollowersApplyGarbage(Raft):
     """A follower applies a command that differs from the committed command."""
@@ -43,7 +43,7 @@ class SnapshotNotRestored(Raft):
 @mutant(
     properties.ELECTION_TIMER_FOLLOWS_THE_LEADER,
     Bounds(terms=1, writes=0),
-    "the paper's Figure 2, Followers",
+    "Raft paper, Figure 2 (Followers)",
     invisible=OUTPUTS,
 )
 class NeverResetTimer(Raft):
@@ -77,7 +77,7 @@ class CampaigningLeaderSendsHeartbeats(Raft):
 @mutant(
     properties.NO_DISRUPTIVE_ELECTION,
     Bounds(terms=2, writes=0, pre_vote=True, candidates={1: 0, 2: 1}),
-    "thesis 9.6",
+    "Raft thesis, section 9.6",
     invisible="it lets a leader step down at any time",
 )
 class StepsDownForPreVote(Raft):
@@ -90,7 +90,12 @@ class StepsDownForPreVote(Raft):
         return super().handle_message(state, input)
 
 
-@mutant(properties.DOES_AS_REQUESTED, Bounds(terms=1, writes=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
+@mutant(
+    properties.DOES_AS_REQUESTED,
+    Bounds(terms=1, writes=0, quorum_timeouts=1),
+    "Raft thesis, section 6.2",
+    invisible=OUTPUTS,
+)
 class IsolatedLeaderStays(Raft):
     """A leader does not step down when it loses contact with a quorum."""
 
@@ -101,7 +106,7 @@ class IsolatedLeaderStays(Raft):
 @mutant(
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
     Bounds(servers=2, terms=2, writes=0, reads=2, quorum_timeouts=1),
-    "thesis 6.4",
+    "Raft thesis, section 6.4",
     "AcknowledgeReads",
 )
 class OldTermConfirmsRead(Raft):
@@ -116,7 +121,12 @@ class OldTermConfirmsRead(Raft):
         return super().handle_append_entries_response(state, follower, response)
 
 
-@mutant(properties.MESSAGES_KEEP_THEIR_LIMITS, Bounds(terms=1, writes=2, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
+@mutant(
+    properties.MESSAGES_KEEP_THEIR_LIMITS,
+    Bounds(terms=1, writes=2, batch=1),
+    "Raft thesis, section 10.2.2",
+    invisible=OUTPUTS,
+)
 class UnlimitedBatch(Raft):
     """A leader sends all missing entries in one message, however many there are."""
 

@@ -18,7 +18,7 @@ SNAPSHOT = Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates={1:
     invisible=NEXT_INDEX,
 )
 class RepeatUnacknowledged(Raft):
-    """Each message repeats the entries that are not acknowledged yet."""
+    """A leader resends unacknowledged entries in every AppendEntries."""
 
     def after_sending(self, state: core.ServerState, outputs: tuple[core.Output, ...]) -> core.ServerState:
         return state
@@ -39,7 +39,7 @@ class FullWindowLeaks(Raft):
 
 @mutant(properties.FLOW_IS_CONTROLLED, SNAPSHOT, "redpanda PR #3245", invisible=NEXT_INDEX)
 class SnapshotAtEveryHeartbeat(Raft):
-    """A snapshot is sent again with each heartbeat, although it is still in flight."""
+    """A leader resends a snapshot with each heartbeat, although an earlier copy is still in flight."""
 
     def retrying_snapshots(self, state: core.ServerState, under_way: Collection[int]) -> core.ServerState:
         return super().retrying_snapshots(state, ())

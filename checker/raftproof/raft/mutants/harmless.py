@@ -22,15 +22,15 @@ class ObeyOldTimeoutNow(Raft):
         return True
 
 
-@mutant(None, Bounds(terms=2, writes=0, transfers=1), "thesis 3.10")
+@mutant(None, Bounds(terms=2, writes=0, transfers=1), "Raft thesis, section 3.10")
 class TransferToAnyone(Raft):
-    """A leader transfers leadership to a follower that lacks entries, which then loses the election."""
+    """A leader transfers leadership to a lagging follower, which may then lose the election."""
 
     def may_take_over(self, state: core.ServerState, follower: int) -> bool:
         return True
 
 
-@mutant(None, Bounds(servers=2, terms=3, writes=1), "section 5.3")
+@mutant(None, Bounds(servers=2, terms=3, writes=1), "Raft paper, section 5.3")
 class BackUpOneByOne(Raft):
     """A leader ignores the conflict hint and decreases next_index by one (the paper's simple rule)."""
 

@@ -14,14 +14,14 @@ REMOVES_TWO = Bounds(terms=2, writes=0, changes=1, joint=True, candidates={1: 0,
 
 @mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "CCF #3948, async-raft #62", "BecomeLeader")
 class JointElectionByUnion(Raft):
-    """In joint consensus, a candidate counts old and new voters together, instead of winning each group."""
+    """In joint consensus, a candidate wins with a majority of old and new voters combined, not of each group."""
 
     def is_quorum(self, state: core.ServerState, servers: Collection[int]) -> bool:
         voters = self.configuration(state).all_voters
         return len(voters.intersection(servers)) >= self.quorum(len(voters))
 
 
-@mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "section 6", "AdvanceCommitIndex")
+@mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "Raft paper, section 6", "AdvanceCommitIndex")
 class JointCommitByNewVoters(Raft):
     """In joint consensus, a leader commits an entry without a majority of the old voters."""
 

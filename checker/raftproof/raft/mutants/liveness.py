@@ -30,7 +30,7 @@ class PreVoteKeepsTerm(Raft):
 
 @mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_LIVENESS)
 class PreVoteInOldTerm(Raft):
-    """A server ignores PreVote messages from a newer term, instead of adopting that term."""
+    """A server stays in its old term when a PreVote message shows that the sender is already in a newer term."""
 
     def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
         is_pre_vote = isinstance(input.message, core.RequestPreVote | core.PreVoteResponse)
@@ -80,7 +80,7 @@ LOST_PROMOTION = Bounds(
 
 @mutant(properties.AVAILABILITY, LOST_PROMOTION, "an earlier version of this implementation", invisible=ONLY_LIVENESS)
 class LearnerNeverCampaigns(Raft):
-    """A learner never campaigns, even if all candidates need its vote and their logs are too old to get it."""
+    """A learner never campaigns, even when no other server can win because the learner's log is newer."""
 
     def must_campaign(self, state: core.ServerState, request: core.VoteRequest) -> bool:
         return False
@@ -155,7 +155,7 @@ class FollowsOnlyItsCandidate(Raft):
     properties.LIVENESS, Bounds(terms=2, writes=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_LIVENESS
 )
 class PipelineUndoesBackoff(Raft):
-    """A leader restores next_index after each retry, so a follower that is far behind never catches up."""
+    """A leader forgets that it has lowered next_index, so a follower that is far behind never catches up."""
 
     def handle_rejection(
         self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse

@@ -37,7 +37,7 @@ class CompareIndexOnly(Raft):
         return request.last_log_index >= log.last_index
 
 
-@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "section 5.4.1", "HandleRequestVote")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "Raft paper, section 5.4.1", "HandleRequestVote")
 class CompareTermOnly(Raft):
     """A voter compares logs only by the terms of their last entries, and ignores their lengths."""
 
@@ -77,7 +77,12 @@ class HalfRoundedUp(Raft):
         return (voters + 1) // 2
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, writes=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
+@mutant(
+    properties.ELECTION_SAFETY,
+    Bounds(terms=1, writes=0, pre_vote=True),
+    "Raft thesis, section 4.2.3",
+    "HandleRequestVote",
+)
 class StickyServerGrantsVotes(Raft):
     """A server that has recently heard from a leader grants vote requests instead of ignoring them."""
 
@@ -123,7 +128,7 @@ class PersistVoteLater(Raft):
 @mutant(
     properties.ELECTION_SAFETY,
     Bounds(terms=1, writes=0, crashes=1, crash_points=True),
-    "the paper's Figure 2, State",
+    "Raft paper, Figure 2 (State)",
     "Restart",
 )
 class SendBeforePersist(Raft):
@@ -148,11 +153,11 @@ class ForgetLog(Raft):
 @mutant(
     properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST,
     Bounds(servers=1, terms=1, writes=1, crashes=1, lost_entries=True),
-    "thesis, section 10.2.1",
+    "Raft thesis, section 10.2.1",
     "LoseEntries",
 )
 class CommitUnwrittenEntries(Raft):
-    """A leader postpones writing new entries to disk, even if it has already committed them."""
+    """A leader can commit new entries before it has written them to its own disk."""
 
     def may_write_last(self, disk: core.DurableState, state: core.ServerState) -> bool:
         return self.lacks_only_new_entries(disk, state)
@@ -196,7 +201,7 @@ class HeartbeatTruncates(Raft):
         return log.up_to(max(prev_log_index, log.first_index - 1))
 
 
-@mutant(properties.LEADER_APPEND_ONLY, Bounds(terms=1, writes=1), "the paper's Figure 3", "ClientRequest")
+@mutant(properties.LEADER_APPEND_ONLY, Bounds(terms=1, writes=1), "Raft paper, Figure 3", "ClientRequest")
 class OverwriteUncommitted(Raft):
     """A leader deletes its uncommitted entries when it appends a new one."""
 
@@ -204,7 +209,7 @@ class OverwriteUncommitted(Raft):
         return state.log.up_to(state.commit_index).extended((entry,))
 
 
-@mutant(properties.LOG_MATCHING, Bounds(terms=3, writes=0), "section 5.3", "HandleAppendEntries")
+@mutant(properties.LOG_MATCHING, Bounds(terms=3, writes=0), "Raft paper, section 5.3", "HandleAppendEntries")
 class NoConsistencyCheck(Raft):
     """A follower appends entries without comparing the term of the previous entry."""
 
@@ -264,7 +269,7 @@ class MatchGoesBack(Raft):
 
 @mutant(properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX, Bounds(terms=2, writes=0), "little-raft #18", invisible=NEXT_INDEX)
 class EveryRejectionBacksUp(Raft):
-    """Every rejection lowers next_index, even if it is a duplicate."""
+    """A leader lowers next_index on every rejection, even a duplicate one."""
 
     def handle_rejection(
         self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
@@ -406,7 +411,7 @@ class ChangeWhilePending(Raft):
 @mutant(
     properties.LEADER_COMPLETENESS,
     Bounds(servers=4, terms=3, writes=0, changes=2, candidates={1: 0, 2: 1, 3: 0}, cut=((0, 2), (2, 3))),
-    "copycat #23, braft #182, the 2015 correction to thesis 4.1",
+    "copycat #23, braft #182, the 2015 correction to the Raft thesis",
     "ChangeConfiguration",
 )
 class ChangeBeforeOwnCommit(Raft):
@@ -419,7 +424,7 @@ class ChangeBeforeOwnCommit(Raft):
 @mutant(
     properties.LEADER_COMPLETENESS,
     Bounds(terms=2, writes=0, changes=1, spares=1, learners=True, candidates={1: 0, 2: 1}),
-    "thesis 4.2.1",
+    "Raft thesis, section 4.2.1",
     "AdvanceCommitIndex",
 )
 class CountLearners(Raft):
@@ -513,13 +518,13 @@ class ReadBeforeOwnCommit(Raft):
     "ConfirmRead",
 )
 class LateHeartbeatConfirms(Raft):
-    """To serve a read, a leader confirms its leadership with heartbeats that are older than the read."""
+    """To serve a read, a leader confirms its leadership with heartbeats sent before the read arrived."""
 
     def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
         return self.is_quorum(state, {state.id, *(server for server, acked in enumerate(state.acked_round) if acked)})
 
 
-@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, writes=0, reads=1), "thesis 6.4", "ConfirmRead")
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, writes=0, reads=1), "Raft thesis, section 6.4", "ConfirmRead")
 class ReadWithoutConfirming(Raft):
     """A leader answers reads without checking that it is still the leader."""
 
@@ -551,7 +556,7 @@ class LearnerConfirmsLeader(Raft):
         return len(answered & members.members) >= self.quorum(len(members.voters))
 
 
-@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, writes=0, reads=1), "thesis 6.4", "AnswerRead")
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, writes=0, reads=1), "Raft thesis, section 6.4", "AnswerRead")
 class ReadLocallyWithoutLeader(Raft):
     """A server that knows no leader answers linearizable reads from its own state."""
 

@@ -14,7 +14,7 @@ from raftspec import properties
 @mutant(
     properties.LIVENESS,
     Bounds(terms=1, writes=0, compactions=1, heartbeats=1),
-    "the paper's Figure 13",
+    "Raft paper, Figure 13",
     "HandleAppendEntries",
 )
 class OnlyFollowersInstall(Raft):
@@ -30,7 +30,7 @@ class OnlyFollowersInstall(Raft):
 @mutant(
     properties.LEADER_COMPLETENESS,
     Bounds(terms=2, writes=1, changes=2, candidates={1: 0, 2: 1}, cut=((0, 2),)),
-    "thesis 4.1",
+    "Raft thesis, section 4.1",
     "ChangeConfiguration",
 )
 class WriteHidesPendingChange(Raft):

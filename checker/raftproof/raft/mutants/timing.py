@@ -40,7 +40,7 @@ class TimersRestartedByPause(Timers):
 
 @mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
 class PauseRestartsElectionTimer(Raft):
-    """Each process pause restarts a server's election timer, so a server that pauses often never campaigns."""
+    """Each process pause restarts a server's election timer, so a frequently paused server never campaigns."""
 
     timers = TimersRestartedByPause
 
@@ -54,7 +54,7 @@ class TimersForgettingSilences(Timers):
 
 @mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
 class PauseRestartsQuorumTimer(Raft):
-    """Each process pause restarts a leader's CheckQuorum timer, so a leader that pauses often never steps down."""
+    """Each process pause restarts a leader's CheckQuorum timer, so a frequently paused leader never steps down."""
 
     timers = TimersForgettingSilences
 
@@ -66,7 +66,7 @@ class PauseRestartsQuorumTimer(Raft):
     invisible=ONLY_LIVENESS,
 )
 class AsksOneFirst(Raft):
-    """A server starts an election after just one pre-vote, and so keeps disrupting the only server that can win."""
+    """A server starts an election once a single peer grants it a pre-vote, and so keeps disrupting other candidates."""
 
     def campaign(self, state: core.ServerState) -> core.Step:
         return self.start_election(state) if self.is_quorum(state, {state.id}) else self.request_pre_votes(state)

@@ -236,7 +236,7 @@ class RunExplainer:
         shown = sorted(sorted(range(len(episode)), key=importance, reverse=True)[:MAX_SHOWN_STEPS])
         for position in shown:
             effect = self._effect(episode[position])
-            mark = f" [because of the changed rule {', '.join(effect.names)}]" if effect else ""
+            mark = f" [caused by the change to {', '.join(effect.names)}]" if effect else ""
             step = episode[position]
             text = step_text(step)
             if effect and effect.actual.startswith("raises"):

@@ -106,7 +106,9 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
         # A change of the state is seen only at the end of its critical section.
         place = moment.place and f", {'before reaching' if moment.input else 'at'} {moment.place}"
         where = f"in event {narrator.numbers[number]}{place}"
-        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {deviation.first.reason}")
+        yield ReportRow(
+            "cause" if is_safety else "after", f"{deviation.guard}: {deviation.first.reason}. This happens {where}."
+        )
     if is_safety and not found.causes:
         yield ReportRow("cause", "unknown: the violation could not be traced to a single event")
     for event in found.events:
@@ -150,6 +152,6 @@ def server_text(found: RunReproduction, server: int) -> str:
     cut = ["..."] if state.offset > view.offset else []
     entries = [f"{entry.term}:{command_name(entry.command, no_op='no-op')}" for entry in view.log[state.offset :]]
     log = "[" + ", ".join([*cut, *entries]) + "]"
-    earlier = f" after a snapshot up to entry {view.offset}" if view.offset else ""
+    earlier = f", snapshot up to entry {view.offset}" if view.offset else ""
     known = f"commit {state.commit}, log" if found.is_readable else "applied"
     return f"{server_name(server)}: {role}, term {state.term}, {known} {log}{earlier}"

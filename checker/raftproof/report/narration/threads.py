@@ -176,7 +176,7 @@ class TimelineNarrator:
         else:
             told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
         if event.sender and moment.position in self._found.found.witnesses and self._is_about_sends:
-            told.text += f", from {event.place}"
+            told.text += f" at {event.place}"
         if event.kind == "resume":
             pauses = [
                 e

@@ -151,7 +151,7 @@ def test_many_files_in_one_call(tmp_path: Path, capsys: pytest.CaptureFixture[st
     bad.write_text(EDN.replace("READ", "1"))
     for more, code in ([good], 0), ([good, "--max-configurations=1"], 3), ([absent], 2), ([absent, bad], 1):
         assert main(["judge", "history", *map(str, [good, *more]), f"--junit={junit}"]) == code
-    assert "3 histories: 1 reject, 1 unreadable, 1 accept" in capsys.readouterr().out
+    assert "3 histories: 1 rejected, 1 unreadable, 1 accepted" in capsys.readouterr().out
     assert [[each.tag for each in case] for case in ElementTree.parse(junit).iter("testcase")] == [
         [],
         ["error"],
