@@ -134,7 +134,7 @@ class Limit:
 
     @staticmethod
     def at(kind: LimitKind, value: float | None) -> "Limit":
-        """Create the Limit for a search that reached a configured maximum, such as `max_states=1000`.
+        """Record that a search stopped because it reached a configured maximum, such as `max_states=1000`.
 
         `kind` says which maximum was reached, and `value` is the number that it was set to.
 

@@ -62,13 +62,13 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     Attributes:
         command: The command that starts the adapter.
-        questions: The questions that the self-check asked about the adapter itself, with their answers.
+        questions: The results of the self-check, which tests the adapter itself.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved run or only ran the self-check.
-        queue_steps: Used only if the library writes to disk asynchronously. Some of its steps can then be checked only
-            against the safety properties, and not against the specification. The key False counts those steps, and the
-            key True counts the fully checked steps.
+        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` counts the fully
+            checked steps. `queue_steps[False]` counts those checked only against the safety properties, and not against
+            the specification.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.

@@ -58,9 +58,9 @@ def state_graph(
     - `violates`: the names of the invariants that the state violates. If a step from this state raises an exception,
       the state also violates the built-in property "No Exception". Violations do not stop the search.
 
-    Each edge stands for a transition. Its `event` attribute says what happened, such as the delivery of a message. The
-    edge keys are 0, 1, 2 and so on, across the whole graph. Events that change nothing or raise an exception have no
-    edge.
+    Each edge stands for a transition. Its `event` attribute says what happened, such as the delivery of a message. Each
+    edge has a unique number, starting from 0, which is its networkx key. Events that change nothing or raise an
+    exception have no edge.
 
     With symmetry reduction, states that differ only in process names share one node. The node stores whichever state
     was found first. So if you replay an edge's event, you may get the target node's state with its processes renamed.

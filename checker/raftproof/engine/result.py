@@ -139,7 +139,7 @@ class Result:
     """The number of states explored. What counts as a state depends on the search `mode`.
 
     - "reference" and "bfs" count every distinct state of the whole system, after any symmetry reduction.
-    - "subsumption" skips a state if an earlier state differs only by having more messages in flight.
+    - "subsumption" does not count a state that is just a visited state minus some messages.
     - "abstraction" merges similar states, and counts each merged group once.
     """
 
@@ -185,8 +185,8 @@ class Result:
     loses_messages: bool
     """Whether the network may lose messages.
 
-    This affects `recoverable` properties, which require that some goal is always reachable. On a lossy network, the
-    goal must be reachable even if every message in flight is lost.
+    This affects `recoverable` properties, each of which requires that its goal is always reachable. On a lossy network,
+    the goal must be reachable even if every message in flight is lost.
     """
 
     properties: tuple[PropertyResult, ...]
@@ -228,8 +228,8 @@ class Result:
     cut_off: int | None = None
     """The number of states that violate the state constraint, and whose successors were therefore not explored.
 
-    Unlike in TLC, these states are included in the `states` count. None if the model has no state constraint, or if the
-    search is not `complete`.
+    Unlike in TLC, these states are included in the `states` count. The value is None if the model has no state
+    constraint, or if the search did not finish.
     """
 
     cases: int = 1
@@ -271,12 +271,12 @@ class Result:
     """
 
     by_rounds: bool = False
-    """Whether the search explored one round (term or ballot) at a time, an optimization that `System.clock` enables."""
+    """Whether the search explored one term or ballot at a time. See `Clock` for this optimization."""
 
     clock_failure: str | None = None
     """Why the checker could not use your `System.clock`, or None if there was no such problem.
 
-    A clock lets the checker save time by exploring one term or ballot at a time.
+    `System.clock` tells the checker which term or ballot a process is in, which speeds up the search.
     """
 
     counts: dict[str, int] = field(default_factory=dict)

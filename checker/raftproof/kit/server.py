@@ -32,8 +32,8 @@ class Host:
         lagging_apply: Whether the server must wait for a call to `Server.apply` before it applies a committed entry.
         ticks: Whether this run uses the library's own timers, which raftproof drives by calling `Server.advance_clock`.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
-        writes: The asynchronous disk writes that your Raft library is still waiting for, oldest first.
-        stored: How many of those writes have reached the disk, although the library has not been told yet.
+        writes: The asynchronous disk writes not yet reported to your library as complete, oldest first.
+        stored: The number of items in `writes` that are already on disk.
     """
 
     def __init__(self, name: str, begin: Mapping[str, Any]) -> None:

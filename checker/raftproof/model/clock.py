@@ -48,8 +48,8 @@ class Voting:
     `is_evidence(message)` should return True if the process that won the vote relies on the message. For example, the
     winner relies on an acknowledgement to commit a value, but does not rely on a rejection.
 
-    If the function returns False, the search takes a shortcut: it may deliver the message to the winner without
-    checking that the message has been sent. By default, the function always returns True.
+    If the function returns False, the search saves work by letting the winner receive the message even in runs that
+    never sent it. This adds behaviours and hides none. By default, the function always returns True.
     """
 
     def __post_init__(self) -> None:
@@ -98,8 +98,8 @@ class Clock:
     """Whether to save time by auditing only a sample of the model's steps.
 
     To audit a step, the checker runs it again to confirm that it is deterministic and treats interchangeable processes
-    alike. With this option, the audit skips most deliveries whose sender and receiver are in different terms or
-    ballots. Skipped steps do not count towards code coverage. Your properties are still checked on every step.
+    alike. With this option, most steps that deliver a message from another term or ballot are not audited.
+    Those steps are still checked against your properties, but do not count towards code coverage.
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """

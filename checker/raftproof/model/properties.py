@@ -350,7 +350,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Return a property that checks for deadlocks: states in which the system is stuck.
 
-    A system that needs the network to duplicate a message also counts as stuck, because that may never happen.
+    The system also counts as stuck if only a duplicate message could unblock it, since duplicates may never arrive.
     To find states that are stuck because a message was lost, use `recoverable`.
 
     Args:
@@ -381,8 +381,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     - A process cannot idle forever while it has an enabled input, such as a timeout.
     - A message that stays deliverable is eventually delivered. A DUPLICATING network keeps every message, so each one
       arrives at least once. A lossy UNORDERED or FIFO network may drop every message, even in a fair behaviour.
-    - On a DUPLICATING network, a step that only resends a message eventually happens if it stays enabled. A process
-      cannot resend forever while ignoring its other inputs.
+    - On a DUPLICATING network, retransmissions and a process's other inputs cannot starve each other.
 
     If you built the system with `shared_variables`, that function's `fairness` argument replaces these rules.
 

@@ -81,8 +81,8 @@ class ActionConstraint(Protocol):
     If you forbid a delivery, the message stays in the network, and on a FIFO network it blocks the messages behind it.
     To ignore the message instead, return None from `Process.step`.
 
-    If a process raises an exception, the checker normally reports a violation. You can forbid such a step too, but
-    `observe` must decide without reading the process's result (the `step` argument), because there is no result.
+    If a process raises an exception, the checker reports a violation unless you forbid that step. In this case,
+    `observe` must not read its `step` argument, because the process never returned a result.
     """
 
     @property
@@ -151,8 +151,8 @@ class LabelledConstraint(ABC):
         The checker calls this method when a process raises an exception while handling the input. If the input is
         forbidden, the exception is ignored. Otherwise it is reported as a violation.
 
-        You need to override this method only if your `label` method reads `step` for forbidden inputs. After an
-        exception there is no step to read, so the default implementation would treat those inputs as allowed.
+        By default, this method calls your `label` and `update` methods. The failed process produced no step, so if
+        `label` tries to read its `step` argument, the input counts as allowed. Override this method to change that.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -232,7 +232,9 @@ class System:
     poor choice of key slows the search down, but cannot cause a wrong verdict.
 
     The function is called as `abstraction_key(previous_key, state)`. The first argument is the key of the process's
-    previous state, or None at the start. If you define `System.permute` to rename processes, it must also work on keys.
+    previous state, or None at the start.
+
+    If you use symmetry reduction, your `permute` function must accept these keys as well as states.
     """
 
     audit: bool = True
@@ -262,9 +264,8 @@ class System:
     `permute_outputs(outputs, permutation)` must return the outputs with each process ID i replaced by `permutation[i]`.
     The result can omit data that your properties never read.
 
-    When several steps differ only in their process IDs, the checker can then test your properties on just one of the
-    steps. You get this speed-up only in the "abstraction" search mode, and only if all step properties (see
-    `always_step`) have `symmetric=True`.
+    With this function, steps that differ only in their process IDs are checked once. The speed-up requires the
+    "abstraction" search mode, and `symmetric=True` on every property about steps, such as `always_step`.
     """
 
     clock: Clock | None = None

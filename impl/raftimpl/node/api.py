@@ -374,8 +374,8 @@ class Node(Generic[Machine]):
     def machine(self) -> Machine:
         """This node's copy of the state machine.
 
-        The copy may be stale, or may even have diverged from the other nodes' copies. For a linearizable read, use
-        `read` instead.
+        The copy may be stale. It may even be wrong, for example if `apply` is not deterministic. For a linearizable
+        read, use `read` instead.
         """
         if self.driver.replica.on_disk:
             raise TypeError("a disk machine belongs to its own thread: use read(function)")
@@ -497,13 +497,13 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install two callbacks: one to answer questions sent to the leader, and one to monitor disk latency.
+        """Install two callbacks: one handles `ask_leader` requests, and one monitors disk latency.
 
         Any node can call `ask_leader(question)` to get a value from the leader, such as the time left on a lease.
 
         Args:
-            answer: Called on the leader as `answer(question)`. Return the value, or None to make `ask_leader` retry.
-                During an election, the callback can also run on a node that is not the leader.
+            answer: Called as `answer(question)`, normally on the leader, but possibly on another node during an
+                election. Return the value, or None to make `ask_leader` retry.
             on_sync: Called with the duration of each fsync, in seconds.
         """
         self.driver.answer = answer

@@ -12,8 +12,8 @@ class Timing(NamedTuple):
         request_timeout: How long a request may take. A good value, as in etcd, is 5 seconds plus two election timeouts.
         work_slice: How long the state machine may work on a long task, such as a backlog of commands, before it pauses.
         work_pause: The length of that pause, during which the event loop serves other requests.
-        batch_interval: The minimum time between a node's proposals while its earlier commands are still waiting to be
-            applied. Commands that arrive in between are batched into one log entry.
+        batch_interval: The minimum time between a node's proposals. Commands that arrive in between are batched into
+            one log entry. The node skips this wait if all its earlier commands have been applied.
     """
 
     heartbeat_interval: float = 0.1

@@ -168,7 +168,7 @@ class ScriptedCluster(AdapterCluster):
         self.elect(server, group)
 
     def step_down(self, server: str) -> None:
-        """Make the leader `server` step down, by a timeout if the library reacts to that, or else by a reboot."""
+        """Make the leader `server` step down. If a timeout cannot make it do so, the server is rebooted."""
         macro_steps.step_down(self, server)
 
     def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:

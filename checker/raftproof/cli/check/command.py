@@ -59,8 +59,8 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state that differs "
-    "from a visited state only by lacking some messages. `abstraction` explores similar states together, such as those "
+    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state that is just "
+    "a visited state minus some messages. `abstraction` explores similar states together, such as those "
     "with the same terms, logs and votes. The last two modes need --network duplicating. [default: the fastest mode "
     "that applies]",
 )
@@ -148,9 +148,9 @@ def check(
     you set is the same in every pass. --max-seconds and --max-states limit the total over all passes. If the check
     stops early, the report names the largest bounds that were fully checked.
 
-    By default, --crashes acts as an on/off switch: 0 allows no crashes, and 1 or more allows any number. So do the
-    bounds on heartbeats, compactions, leadership transfers and quorum timeouts. These bounds become exact limits if you
-    add an option that needs a different search algorithm, such as --reads, --forwarding, --candidates or --cut.
+    By default, the bounds on crashes, heartbeats, compactions, leadership transfers and quorum timeouts are on/off
+    switches: 0 allows none, and 1 or more allows any number. They become exact limits if you add an option that needs a
+    different search algorithm, such as --reads, --forwarding, --candidates or --cut.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation. This part of the search may exceed the bounds that you set.

@@ -69,9 +69,9 @@ def explorer(
     properties hold. You can also let the cluster run by itself, take servers down, cut links, and search for steps that
     lead to a given state.
 
-    When you step by hand, terms, writes, crashes and heartbeats are unlimited. When the explorer searches for a state,
-    it uses the default limits shown below. A limit that you set, such as --terms 3, applies in both cases. Some events
-    must be enabled first: for example, reads need --reads.
+    Stepping by hand allows any number of terms, writes, crashes and heartbeats. Searching for a state uses the default
+    limits shown below. A limit that you set, such as --terms 3, applies in both cases. Some events must be enabled
+    first: for example, reads need --reads.
 
     In a saved counterexample, you can go back to any step and try a different one. If the counterexample comes from
     another Raft library, pass --adapter so that the explorer can run that library. You can also view a trace (a log of

@@ -53,8 +53,8 @@ ONLY = SUITE.option(
 )
 SERVERS = SUITE.option(
     "N",
-    "Test only clusters that start with N servers. The usual tests use 1 to 7 servers. Options such as --terms "
-    "run one exhaustive search instead, which uses 3 servers by default.",
+    "Test only clusters that start with N servers. By default, clusters have 1 to 7 servers, or 3 if you ask for "
+    "a single exhaustive search with an option such as --terms.",
 )
 SEED = SUITE.option("N", "The random seed. With the same seed, raftproof sends the same requests to the adapter.")
 BASELINE = JUDGING.option(
@@ -122,8 +122,8 @@ def adapter(
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
     events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    The cluster must also recover when the faults stop. To test this, raftproof recreates unusual states that it saw in
-    earlier runs, and then lets a majority of the servers, or more, run without faults. These servers must elect a
+    The cluster must also recover when the faults stop. To test this, raftproof puts the cluster in an unusual state
+    from an earlier run. It then lets at least a majority of the servers run without faults. These servers must elect a
     leader, commit an entry, and catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what

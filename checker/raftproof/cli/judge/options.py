@@ -19,7 +19,7 @@ AllowOption = Annotated[
     JUDGING.option(
         "GUARD",
         "Accept steps that break this guard (repeatable). A guard is a precondition of an action in the Raft "
-        "specification; copy its name from the report. If you name a whole action, such as Timeout, only its "
-        "safety-critical guards are still checked.",
+        "specification; copy its name from the report. You can also give the name of an action, such as Timeout, to "
+        "waive all its guards except the safety-critical ones.",
     ),
 ]

@@ -141,14 +141,14 @@ def prove(
     defines its own timers, the result is inconclusive.
 
     `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
-    pass --rules or --mutant (a known bug), the command also tries to extend the theorem to the modified code. For
+    pass --rules or --mutant (a known bug), the command also tries to prove the theorem for the modified code. For
     safety, that code must follow the specification; for liveness, it must meet the assumptions of the liveness proof.
 
     Exit codes:
       0  proved
       1  refuted: the report shows a counterexample
       2  invalid options
-      3  inconclusive: Z3 gave up, the code uses unsupported Python or depends on a field that you added, or Ctrl-C
+      3  inconclusive: Ctrl-C, Z3 gave up, or the code uses unsupported Python or depends on a field that you added
       5  deviates: the code takes a step that the specification forbids, so the proof does not apply
 
     Examples:

@@ -74,7 +74,9 @@ WEIGHTS = SERVERS.option(
 WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but stores no data (repeatable).")
 LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
 DOWN = FAILURES.option(
-    "SERVERS", "Servers or zones that have failed, such as s0,s1, or a file from `etcdctl endpoint health -w json`."
+    "SERVERS",
+    "Servers or zones that have failed, such as s0,s1. You can also pass a file with the output of "
+    "`etcdctl endpoint health -w json`.",
 )
 SURVIVE = FAILURES.option(
     "LOSS",

@@ -23,7 +23,7 @@ def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
       1  the saved behaviour still violates the property
       2  invalid file
       3  inconclusive: the saved behaviour is no longer possible
-      5  deviates: the file records a step that the specification still forbids
+      5  deviates: the saved behaviour still deviates from the specification
 
     Examples:
       raftproof replay found/count-old-votes-election-safety.json

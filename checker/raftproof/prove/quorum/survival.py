@@ -74,7 +74,7 @@ class DeploymentResult:
             - "inconclusive": the search reached its limit, so the other attributes are incomplete.
         outcomes: The result of each individual check.
         counterexample: Two quorums that should overlap but do not, or None.
-        failures: The smallest example of how each outage can take away each ability. For instance,
+        failures: The smallest failure that breaks an ability, indexed by outage and ability. For instance,
             `failures[Loss(zones=1)]["elect"]` names a zone whose failure prevents elections, or is None if there is
             no such zone.
         resilience: For each ability, the number of server failures tolerated. `resilience["commit"] == 2` means that

@@ -45,7 +45,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def total(self) -> int:
-        """The total number of votes. A nested group of servers counts as a single voter with its own weight."""
+        """The total number of votes. A nested group adds its weight (1 by default), not its servers' votes."""
         return sum(weight for weight, _ in self.parts)
 
     @property
@@ -173,5 +173,5 @@ def all_of(*parts: "Part | Weighted") -> QuorumSystem:
 
 
 def any_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires at least one of the given servers or nested quorum systems."""
+    """Return a quorum system that requires any one of `parts`. Each part is a server or another quorum system."""
     return at_least(1, *parts)

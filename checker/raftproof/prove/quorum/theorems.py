@@ -226,7 +226,7 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
 
 @theorem(
     "Adding or removing two servers at once is unsafe",
-    "When n servers grow to n+2 in one step, an old and a new quorum can be disjoint if and only if n is odd.",
+    "For every odd n, growing from n to n+2 servers in one step allows disjoint quorums. For even n, it does not.",
     "Raft paper, section 6, Figure 10; thesis, section 4.1",
 )
 def two_servers_change() -> QueryResult:

@@ -361,4 +361,4 @@ def state_text(server: core.ServerState) -> str:
     log = server.log
     is_short = log.last_index <= MAX_SHOWN_ENTRIES
     entries = LABELS.value(log) if is_short else f"up to entry {log.last_index} of term {log.last_term}"
-    return f"{role_text(server)}, commit {server.commit_index}, log {entries}"
+    return f"{role_text(server)}, commit index {server.commit_index}, log {entries}"
