@@ -40,6 +40,9 @@ def requirement_text(action: str, guard: str) -> str:
     """Return a clause that says what an action of the specification requires, given one of its guards that is false."""
     # The condition of a guard "where A, B" is true whenever the guard is false, so only B needs to be said.
     requirement = guard.partition(", ")[2] if guard.startswith("where ") else guard
-    # After the name of an action, "it" would seem to mean the action instead of the server that takes it.
-    requirement = re.sub(r"^its\b", "the server's", re.sub(r"^it\b", "the server", requirement))
-    return f"{action} requires that {requirement}"
+    return f"{action} requires that {name_the_server(requirement)}"
+
+
+def name_the_server(clause: str) -> str:
+    """Replace a leading "it" or "its", which after the name of an action or a guard would seem to refer to that."""
+    return re.sub(r"^its\b", "the server's", re.sub(r"^it\b", "the server", clause))

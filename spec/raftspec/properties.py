@@ -72,7 +72,7 @@ LEADERS_HEAR_NO_OTHER_LEADER = RaftProperty(
 )
 APPLIED_ENTRIES_ARE_A_COMMON_PREFIX = RaftProperty(
     "Applied Entries Are a Common Prefix",
-    "For any two servers, the entries that one has applied are a prefix of those that the other has applied.",
+    "All servers apply the same sequence of entries, although some may lag behind.",
     "section 5.4.3",
 )
 
@@ -118,7 +118,7 @@ SNAPSHOTS_ONLY_ADVANCE = RaftProperty(
 )
 PERSIST_FIRST = RaftProperty(
     "Persist First",
-    "A step that changes durable state writes it to disk before any other output.",
+    "In each step, a server writes its durable changes to disk before it sends or applies anything.",
     "Figure 2, State",
 )
 DISK_HOLDS_DURABLE_STATE = RaftProperty(
@@ -154,8 +154,8 @@ NO_DISRUPTIVE_ELECTION = RaftProperty(
 )
 DOES_AS_REQUESTED = RaftProperty(
     "Does as Requested",
-    "A leader appends exactly the requested entry, and a request that must be refused has no effect. Compaction "
-    "requests and quorum timeouts take effect.",
+    "A leader appends exactly the entry that a client requested, and an invalid request has no effect. A server "
+    "compacts its log when asked to, and a leader steps down when it loses contact with a quorum.",
 )
 ONLY_CURRENT_ANSWERS_CONFIRM_READS = RaftProperty(
     "Only Current Answers Confirm Reads",
@@ -166,12 +166,12 @@ MAX_MESSAGE_NUMBER = 2**50  # a driver accepts every number up to this one, even
 MESSAGES_KEEP_THEIR_LIMITS = RaftProperty(
     "Messages Keep Their Limits",
     "An AppendEntries stays within the limits on entries and bytes, unless it carries a single large entry. No message "
-    "contains a number above 2^50 or a read round that has not started, because a driver may reject such a message.",
+    "contains a number above 2^50 or refers to a future ReadIndex round, because the receiver may reject it.",
 )
 FLOW_IS_CONTROLLED = RaftProperty(
     "Flow Is Controlled",
     "A leader resends entries only after a rejection. It resends a snapshot only after the previous transfer has "
-    "ended. At most two full messages are in flight to a follower.",
+    "ended. The entries in flight to a follower never exceed two maximum-size messages.",
 )
 
 # Liveness properties, which must hold starting from every reachable state

@@ -766,7 +766,7 @@ AXIOMS = (
         [is_quorum[q, g], is_quorum[r, h]],
         source="section 5.2; thesis, sections 4.1 and 4.3. Proved for every number of servers: "
         '"Any two quorums share a server", "Adding or removing one server is safe", '
-        '"Joint quorums overlap with all others"',
+        '"Joint quorums overlap with old, new and joint quorums"',
     ),
     proposition(
         "Commit Quorums Intersect Election Quorums",

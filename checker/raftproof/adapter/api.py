@@ -75,14 +75,14 @@ def judge_adapter(
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". The
             "ticks" method injects random faults while the library's own timers run. By default, all methods run.
-        explore: Run a single exploration instead of the usual tests, regardless of `effort`. Pass the name of a
-            built-in exploration, or a `Bounds` object that limits the number of servers, terms and so on. Note that
-            `Bounds` numbers servers from 0, whereas the adapter numbers them from 1.
+        explore: Run only one exploration (an exhaustive search of a small cluster), ignoring `effort`. Pass the name of
+            a built-in exploration, or a `Bounds` object that limits the number of servers, terms and so on.
+            Server IDs start at 0 in `Bounds`, but at 1 in the adapter.
         max_states: The maximum number of states for the exploration selected by `explore`.
         network: The kind of network, which determines the possible message faults. It also applies to `explore`.
             Defaults to the network that the adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: The names of deviations to accept in addition to the baseline, such as "campaign-as-learner".
+        allow: The deviations from the specification to accept, by name, such as "campaign-as-learner".
             docs/reference/guards.md lists the names, and explains how to accept a whole group.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
@@ -209,7 +209,8 @@ def replay_schedule(
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: Further deviations to accept, such as "campaign-as-learner"; docs/reference/guards.md lists the names.
+        allow: The deviations from the specification to accept, such as "campaign-as-learner", in addition to those in
+            `baseline`. docs/reference/guards.md lists the names.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:

@@ -221,7 +221,7 @@ class AdapterCluster:
         return self.execute(ClusterEvent(self.next_number, do, server, **fields))
 
     def deliver(self, message: Message) -> bool:
-        """Deliver a message to its receiver. You may deliver any message that was sent, even a second time."""
+        """Deliver a sent message, and return whether it arrived. Only a duplicating network can deliver it twice."""
         return self.execute(self.messages.delivery(message, self.next_number))
 
     def reboot(self, server: str) -> None:

@@ -63,12 +63,14 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     Attributes:
         command: The command that starts the adapter.
         questions: The results of the self-check, which tests the adapter itself.
+        explorations: The exhaustive searches that were started, including those that did not finish.
+        sampled: Summaries of the scripted runs and the random runs.
+        sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and recovery tests.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved run or only ran the self-check.
-        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` counts the fully
-            checked steps. `queue_steps[False]` counts those checked only against the safety properties, and not against
-            the specification.
+        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` steps were
+            checked against the specification and the safety properties; `queue_steps[False]` steps, only for safety.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
@@ -281,7 +283,7 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     unexplored = [each.name for each in suite.explorations if each.name not in explored]
     if unexplored and not suite.early_end:
         advice = "raise --effort, or use --exploration NAME"
-        yield SkippedPart("explorations that did not fit into the test budget", f"{', '.join(unexplored)} ({advice})")
+        yield SkippedPart("exhaustive searches that need a higher --effort", f"{', '.join(unexplored)} ({advice})")
     if any(isinstance(result.part, RandomPart) for result in suite.results) and (missing := never_happened(suite)):
         yield SkippedPart("events that never happened", ", ".join(missing))
     yield ALWAYS_LEFT_OUT

@@ -72,7 +72,7 @@ def state_graph(
         system: The model.
         properties: The invariants (see `always`) to check in each state. Other kinds of property are ignored.
         symmetry: Whether to use symmetry reduction. This has no effect unless the system defines `permute`.
-        max_states: The maximum number of nodes, or None for no limit.
+        max_states: The maximum number of states, or None for no limit.
         progress: Called with a `SearchProgress` a few times per second.
 
     Returns:

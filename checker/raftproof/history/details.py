@@ -6,7 +6,6 @@ from typing import Any
 
 from raftproof.history.events import (
     ClientCall,
-    process_text,
 )
 from raftproof.history.explanation import (
     HistoryExplanation,
@@ -39,7 +38,7 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
     if len(states) > MAX_STATES:
         states = [*states[:MAX_STATES], "others"]
     return Violation(
-        where=f"{place}: {call.operation} by process {process_text(call.process)}",
+        where=f"{place}: impossible {call.operation}",
         event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",
         rule="linearizability",
         reason=f"{reason}; {advice}" if advice else reason,
@@ -160,7 +159,7 @@ class ContradictionDetails:
                 tried = f"no valid order exists ({counted(self.configurations, 'state')} searched)"
             yield f"The history is linearizable before the rejected event. With that event, {tried}."
         earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
-        title = f"Longest valid order before the event ({counted(self.longest_order_length, 'operation')})"
+        title = f"Longest valid order before the rejected event ({counted(self.longest_order_length, 'operation')})"
         yield from titled(title, [*earlier, *self.longest_order])
 
 
@@ -243,7 +242,7 @@ class HistoryDetails(Details):
         yield f"Unknown outcome: {self.unknown}{unfinished}"
         yield f"Failed (no effect): {self.failed}"
         unless_zero = {
-            "Failed operations that were checked, because they reveal the state": self.refused,
+            "Refused operations that were checked, because they reveal the state": self.refused,
             "Reads that may return any earlier state": self.stale_reads,
             "Watches": self.watches,
             "Watch events": self.watch_events,

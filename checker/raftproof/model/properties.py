@@ -216,7 +216,8 @@ def always(
         source: Where the property comes from, such as a section of a paper.
         view: A function that extracts part of a process state, such as `lambda state: state.log`. The predicate then
             receives only that part, which makes the check faster.
-        ghost_view: Like `view`, but for `ghost`, the second argument of a "cluster" predicate.
+        ghost_view: A function that extracts part of the history variable (`ghost`). The predicate then receives only
+            that part. This applies only with `over="cluster"`.
         explain: Takes the same arguments as the predicate, and returns a description of the violation.
 
     Returns:
@@ -299,7 +300,8 @@ def sometimes(
             - "step": `predicate(before, input, step)`, for each step of a process, as in `always_step`.
         source: Where the property comes from, such as a section of a paper.
         view: A function that extracts part of a process state. The predicate then receives only that part.
-        ghost_view: Like `view`, but for `ghost`, the second argument of a "cluster" predicate.
+        ghost_view: A function that extracts part of the history variable (`ghost`). The predicate then receives only
+            that part. This applies only with `over="cluster"`.
         symmetric: Pass True if renaming the processes never changes the predicate's result; see `always_step`.
 
     Returns:
@@ -387,8 +389,8 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. It is enough for one process (or one pair) to reach the goal. For a
-            goal that all processes must reach, pass `over="cluster"`.
+        goal: Returns whether the goal is reached. By default, it is enough for one process to reach it. With
+            `over="pair"`, one pair is enough. For a goal that all processes must reach, pass `over="cluster"`.
         over: What `goal` looks at: one "process", a "pair" of processes, or the whole "cluster". See `always` for the
             arguments that `goal` receives in each case.
         unfair: A function that returns True for events that are never forced to happen, such as crashes. It receives
@@ -451,7 +453,8 @@ def always_eventually(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. It is enough for the goal to hold for one process (or one pair).
+        goal: Returns whether the goal holds. If it is called for each process or pair (see `over`), one True result is
+            enough, and it need not come from the same process every time.
         over: What `goal` looks at: one "process", a "pair" of processes, or the whole "cluster". See `always` for the
             arguments that `goal` receives in each case.
         unfair: A function that returns True for events that are never forced to happen, such as crashes. It receives
@@ -486,8 +489,8 @@ def leads_to(
         goal: Returns whether the goal holds.
         over: Whether `trigger` and `goal` look at one "process", a "pair" of processes, or the whole "cluster"; see
             `always`. The process or pair that satisfies the trigger must itself reach the goal.
-        unfair: Returns True for events that never have to happen, such as crashes. Its argument is a process's input
-            or a message delivery (`Deliver`). All other events follow the fairness rules described in `eventually`.
+        unfair: Returns True for events that are exempt from fairness, such as crashes. An event is a process's input
+            or a message delivery (`Deliver`). See `eventually` for the fairness rules.
 
     Returns:
         The property, for `check`.

@@ -98,7 +98,7 @@ class ActionConstraint(Protocol):
         Args:
             ghost: The history variable's value before this step, such as the number of crashes so far.
             pid: The process that takes the step.
-            before: The state of that process before the step.
+            before: The process's state before it takes the step.
             input: The input or message that the process handles.
             step: The process's response, including its new state.
         """
@@ -210,7 +210,7 @@ class System:
     network: Network = Network.DUPLICATING
 
     lossy: bool = True
-    """Whether an UNORDERED or FIFO network can lose messages. A DUPLICATING network ignores this setting."""
+    """Whether an UNORDERED or FIFO network can lose messages. A DUPLICATING network always can."""
     # A FIFO network drops only the message at the head of a queue. This restriction hides no behaviour, because the
     # receiver cannot tell at which point in the queue a message was lost.
 
@@ -264,8 +264,8 @@ class System:
     `permute_outputs(outputs, permutation)` must return the outputs with each process ID i replaced by `permutation[i]`.
     The result can omit data that your properties never read.
 
-    With this function, steps that differ only in their process IDs are checked once. The speed-up requires the
-    "abstraction" search mode, and `symmetric=True` on every property about steps, such as `always_step`.
+    With this function, steps that differ only in their process IDs are checked once. This works only in the
+    "abstraction" search mode, and only if all properties about steps are declared `symmetric`.
     """
 
     clock: Clock | None = None

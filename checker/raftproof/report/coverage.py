@@ -52,7 +52,7 @@ def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -
     untaken = counted(branches, "branch was", "branches were")
     text += f"; within them, {untaken} never taken" if branches else ", and all their branches were taken"
     if holes := sum(len(count.holes) for count in situations):
-        text += f"; {counted(holes, 'coverage goal')} not reached"
+        text += f"; {counted(holes, 'situation')} on the coverage checklist never occurred"
     return row("coverage", text)
 
 

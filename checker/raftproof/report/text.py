@@ -166,7 +166,7 @@ def _statistics_lines(result: Result) -> Iterator[str]:
     yield from row("explored", _explored_text(result))
     if result.mode != "variables":
         steps = counted(result.local_transitions, "distinct step")
-        yield from row("executed", f"{steps}, starting from {counted(result.local_states, 'single-process state')}")
+        yield from row("executed", f"{steps} from {counted(result.local_states, 'state')} of individual processes")
     yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
 
 

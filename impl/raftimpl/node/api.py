@@ -59,7 +59,7 @@ class Leadership(NamedTuple):
 
     Attributes:
         term: The latest term that the node has seen.
-        leader: The leader of that term, or None if the node knows of no live leader, as during an election.
+        leader: The current leader, or None if the node knows of no live leader, as during an election.
         is_leader: Whether the node itself is the leader.
     """
 
@@ -137,8 +137,8 @@ class Node(Generic[Machine]):
             listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
             tls: This node's certificate and key. If `tls.trusted_ca` is set, peers must also present a certificate.
                 Without a CA, peers are not authenticated, so make sure that only trusted hosts can reach the port.
-            token: A name for the cluster, which keeps nodes of other clusters from connecting by mistake while this
-                cluster is first forming. Use the same token on all initial members.
+            token: A name for the cluster. Use the same token on all initial members. While the cluster is first
+                forming, the token keeps nodes of other clusters from connecting by mistake.
             timing: The heartbeat interval and the timeouts.
             limits: Batch and queue sizes, and how often to take snapshots.
             force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.
@@ -354,7 +354,8 @@ class Node(Generic[Machine]):
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
-            TypeError: No function was given for a `DiskMachine`, or the function's result cannot be copied.
+            TypeError: The result of `function` cannot be copied, or you omitted `function` when reading a
+                `DiskMachine`.
         """
         await self.driver.confirm_read()
         self.driver.require_serving()  # a later command may have left the machine half changed
@@ -502,8 +503,8 @@ class Node(Generic[Machine]):
         Any node can call `ask_leader(question)` to get a value from the leader, such as the time left on a lease.
 
         Args:
-            answer: Called as `answer(question)`, normally on the leader, but possibly on another node during an
-                election. Return the value, or None to make `ask_leader` retry.
+            answer: Takes the question passed to `ask_leader` and returns the reply, or None to make `ask_leader` retry.
+                It normally runs on the leader, but may run on another node during an election.
             on_sync: Called with the duration of each fsync, in seconds.
         """
         self.driver.answer = answer

@@ -10,8 +10,8 @@ class Timing(NamedTuple):
         heartbeat_interval: The time between heartbeats. It should be several times shorter than `election_timeout`.
         election_timeout: The minimum election timeout. Each timeout is random, between one and two times this value.
         request_timeout: How long a request may take. A good value, as in etcd, is 5 seconds plus two election timeouts.
-        work_slice: How long the state machine may work on a long task, such as a backlog of commands, before it pauses.
-        work_pause: The length of that pause, during which the event loop serves other requests.
+        work_slice: How long the state machine may work before it pauses to let the node serve other requests.
+        work_pause: How long the state machine pauses during a long task, so that the node can serve other requests.
         batch_interval: The minimum time between a node's proposals. Commands that arrive in between are batched into
             one log entry. The node skips this wait if all its earlier commands have been applied.
     """

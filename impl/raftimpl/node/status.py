@@ -28,8 +28,7 @@ class PeerStatus(NamedTuple):
             responded within the last election timeout. Followers do not check for responses, so they report a hung peer
             as reachable.
         lag: The number of log entries that the peer has not acknowledged, or None if this node is not the leader.
-        differs: Whether checksums have shown that the peer's state machine differs from this node's, or from those of
-            a majority of the cluster.
+        differs: Whether checksums have shown that the peer's state differs from this node's or from the majority's.
     """
 
     id: int

@@ -430,7 +430,7 @@ def test_mutants_fails_when_another_action_is_refused(
 def test_mutants_names_the_bugs_that_the_specification_cannot_see(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "count-old-refusals"], capsys)
     assert code == 0
-    assert "The specification cannot catch this bug, because it does not model next_index" in out
+    assert "No step is forbidden, because the specification does not model next_index" in out
 
 
 def test_an_internal_error_is_70_and_shows_where(

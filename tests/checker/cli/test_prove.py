@@ -197,7 +197,7 @@ def test_code_that_deviates(capsys: pytest.CaptureFixture[str]) -> None:
     rules = "tests.checker.prove.code.safe_rules:NoEntryAtElection"
     code, out, _ = run(["code", "--rules", rules], capsys)
     assert code == 5
-    assert "The proof does not cover these rules" in " ".join(out.split())
+    assert "The proof does not apply to the changed rules" in " ".join(out.split())
 
 
 def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.CaptureFixture[str]) -> None:

@@ -40,5 +40,5 @@ def test_safety_properties_keep_the_cut(capsys: pytest.CaptureFixture[str]) -> N
 def test_the_suite_says_that_its_restrictions_end(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     report = tmp_path / "report.json"
     assert main(["check", "--exploration", "availability", "--workers", "1", "--json", str(report)]) == 0
-    assert "the liveness checks do not restrict elections or links" in capsys.readouterr().out
+    assert "for liveness checks, cut links heal and any server may campaign" in capsys.readouterr().out
     assert json.loads(report.read_bytes())["explorations"][0]["result"]["lifted"]["bounds"] == ["candidates"]

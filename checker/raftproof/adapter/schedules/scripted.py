@@ -222,7 +222,7 @@ def scripted(
         judged: Whether to check each step against the Raft specification. A safety violation is stored in
             `cluster.violation`. Deviations from the specification are stored in `cluster.validator.deviations`.
         pending_writes: Whether disk writes are asynchronous. If True, a write completes later, for example when you
-            call `cluster.settle` to deliver messages. To simulate a disk that hangs, add its server to the set
+            call `cluster.settle`. To make a server's writes hang, add that server to the set
             `cluster.stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 

@@ -144,9 +144,9 @@ def check(
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
     availability as well, name the property with --property.
 
-    The check runs in passes, with more terms, writes and crashes each time, up to their default bounds. A bound that
-    you set is the same in every pass. --max-seconds and --max-states limit the total over all passes. If the check
-    stops early, the report names the largest bounds that were fully checked.
+    The check runs in levels. If you leave --terms, --writes or --crashes unset, that bound may start small and grow to
+    its default. --max-seconds and --max-states limit the total over all levels. If the check stops early, the report
+    names the largest bounds that were fully checked.
 
     By default, the bounds on crashes, heartbeats, compactions, leadership transfers and quorum timeouts are on/off
     switches: 0 allows none, and 1 or more allows any number. They become exact limits if you add an option that needs a

@@ -166,7 +166,7 @@ def condition_of(result: Result | Simulation, lifted: dict[str, Any] | None) -> 
         return "provided that the cut links heal"
     # The verdict of a suite with tours does not claim every behaviour anyway.
     if isinstance(result, Result) and result.counts and not result.has_tour:
-        return "although Recovery was tested partly by random runs"
+        return "except that Recovery was not checked exhaustively"
     return ""
 
 

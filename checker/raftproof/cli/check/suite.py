@@ -82,14 +82,14 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in exhaustive)
         sentences.append(f"{counted(len(exhaustive), 'exploration')} of at most {servers} and {terms} (see --list)")
         if restricted:
-            sentences.append(f"elections or links are restricted in {counted(restricted, 'exploration')}")
+            sentences.append(f"in {counted(restricted, 'exploration')}, links are cut or only some servers campaign")
     if tours := len(finished) - len(exhaustive):
         sentences.append(f"{counted(tours, 'tour')} (scripted runs, plus all one-step detours)")
     if variant:
         sentences.append(describe_variant(variant))
     rows = row("bounds", ";\n".join(sentences))
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
-        rows += row("note", "the liveness checks do not restrict elections or links")
+        rows += row("note", "for liveness checks, cut links heal and any server may campaign")
     if not results.overall.complete:
         held = [part.name for part, result in finished if without_difference_property(result).verdict == "holds"]
         rows += wrapped_list(held, ",", row_prefix("hold"))

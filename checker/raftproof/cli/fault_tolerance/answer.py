@@ -300,7 +300,11 @@ def method_lines(answer: FaultAnswer) -> Iterator[str]:
         )
     if not all(are_exact):
         is_large = len(scenario.live) > MAX_EXACT_SERVERS
-        reason = f"more than {MAX_EXACT_SERVERS} servers are up" if is_large else "there are too many states"
+        reason = (
+            f"exact analysis is limited to {MAX_EXACT_SERVERS} running servers"
+            if is_large
+            else "there are too many states"
+        )
         if has_changed_timers(answer) and not is_large:
             reason += ", or the changed timers allow no exact answer"
         yield f"The verdict is based on random runs, because {reason}."

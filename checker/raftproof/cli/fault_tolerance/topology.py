@@ -62,7 +62,7 @@ def topology_text(scenario: FaultScenario) -> str:
         lines.append(f"  s{row}  {'  '.join(signs)}   {', '.join(server_notes(scenario, row))}".rstrip())
     legend = ["<-> = working", "x = cut"]
     if any("-->" in line for line in lines):
-        legend += ["--> = working only from row to column", "<-- works only from column to row"]
+        legend += ["--> = working only from row to column", "<-- = working only from column to row"]
     if scenario.fault.pausing:
         length, period = scenario.fault.pause
         lines.append(f"  The pauses take {length:g} of every {period:g} election timeouts.")

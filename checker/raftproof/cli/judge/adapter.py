@@ -53,8 +53,7 @@ ONLY = SUITE.option(
 )
 SERVERS = SUITE.option(
     "N",
-    "Test only clusters that start with N servers. By default, clusters have 1 to 7 servers, or 3 if you ask for "
-    "a single exhaustive search with an option such as --terms.",
+    "Test only clusters that start with N servers. [default: 1 to 7, or 3 if you set a bound such as --terms]",
 )
 SEED = SUITE.option("N", "The random seed. With the same seed, raftproof sends the same requests to the adapter.")
 BASELINE = JUDGING.option(
@@ -122,9 +121,9 @@ def adapter(
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
     events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    The cluster must also recover when the faults stop. To test this, raftproof puts the cluster in an unusual state
-    from an earlier run. It then lets at least a majority of the servers run without faults. These servers must elect a
-    leader, commit an entry, and catch up with the leader's log.
+    The cluster must also recover when the faults stop. To test this, raftproof returns the cluster to one of the rarer
+    states that the faults produced. It then lets at least a majority of the servers run without faults. These servers
+    must elect a leader, commit an entry, and catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
     was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If

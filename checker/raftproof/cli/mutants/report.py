@@ -23,7 +23,7 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
     for mutant in mutants:
         effect = f'Violates the property "{mutant.violates}"' if mutant.violates else "Harmless: violates no property"
         if mutant.action:
-            effect += f", and deviates from the specification (action {mutant.action})"
+            effect += f". The first incorrect step breaks the rules of the action {mutant.action}"
         facts = [mutant.description, f"{effect}.", *invisibility_note(mutant), f"Source: {mutant.source}"]
         paragraphs.append("\n".join([mutant.name, *wrapped("\n".join(facts), INDENT)]))
     return "\n\n".join(paragraphs)
@@ -31,7 +31,7 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
 
 def invisibility_note(mutant: Mutant) -> Iterator[str]:
     if mutant.invisible:
-        yield f"The specification cannot catch this bug, because {mutant.invisible}."
+        yield f"No step is forbidden, because {mutant.invisible}."
 
 
 def result_summary(row: CheckedMutant) -> str:
@@ -42,7 +42,7 @@ def result_summary(row: CheckedMutant) -> str:
     else:
         outcome = "passes" if row.result.verdict == "holds" else f"is {row.result.verdict}"
     symbol = "✓" if row.is_as_expected else "?" if row.is_inconclusive else "✗"
-    return f"{symbol} {row.mutant.name} {outcome}{', as expected' if found and row.is_as_expected else ''}"
+    return f"{symbol} {row.mutant.name} {outcome}"
 
 
 def result_lines(row: CheckedMutant) -> Iterator[str]:
@@ -57,7 +57,7 @@ def result_lines(row: CheckedMutant) -> Iterator[str]:
         facts.append(f"Expected: it violates {mutant.violates or 'no property'}, and {action} of the specification.")
     facts.append(f"Bounds: {mutant.bounds.as_options()}")
     facts.append(f"Explored {counted(result.states, 'state')} in {result.seconds:.1f} s.")
-    yield from wrapped(result_summary(row), "", INDENT)
+    yield from wrapped(result_summary(row) + (", as expected" if row.is_as_expected else ""), "", INDENT)
     yield from wrapped("\n".join(facts), INDENT)
     yield ""
 

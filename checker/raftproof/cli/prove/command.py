@@ -141,8 +141,8 @@ def prove(
     defines its own timers, the result is inconclusive.
 
     `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
-    pass --rules or --mutant (a known bug), the command also tries to prove the theorem for the modified code. For
-    safety, that code must follow the specification; for liveness, it must meet the assumptions of the liveness proof.
+    pass --rules or --mutant (a known bug), the command also tries to prove the theorem for the modified code. To do so,
+    it checks every step of that code against the specification or the liveness lemmas.
 
     Exit codes:
       0  proved

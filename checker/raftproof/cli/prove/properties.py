@@ -29,7 +29,7 @@ SUBJECTS = ("all", "quorum", "raft", "code", "liveness")
 OVERLAP_THEOREMS = (
     quorum.TWO_QUORUMS_SHARE_A_SERVER,
     "Adding or removing one server is safe",
-    "Joint quorums overlap with all others",
+    "Joint quorums overlap with old, new and joint quorums",
 )
 """The theorems that justify the axioms of the specification."""
 

@@ -100,7 +100,7 @@ def describe_limit(result: DeploymentResult) -> str:
             terms = [
                 level if loss.of(level) == 1 else f"{loss.of(level)}{level}s" for level in LEVELS if loss.of(level)
             ]
-            advice = f"To treat this as a failure, pass --survive {'+'.join(terms)}."
+            advice = f"To require that it does, pass --survive {'+'.join(terms)}."
             return f"The cluster does not survive the loss of {loss}. {advice}"
     return ""
 

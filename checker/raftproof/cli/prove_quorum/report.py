@@ -9,7 +9,7 @@ from rich.table import Column
 from rich.text import Text
 
 from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
-from raftproof.cli.prove_quorum.headline import deployment_headline, describe_limit, of_losses
+from raftproof.cli.prove_quorum.headline import deployment_headline, describe_limit, is_limited_by_durability, of_losses
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
 from raftproof.prove.quorum.domains import Failure, Loss
 from raftproof.prove.quorum.etcdctl import NEWER_ETCD, etcdctl_script
@@ -281,6 +281,8 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
         yield from wrapped('Each "no" is followed by an example of what would have to fail.')
+    if result.deployment.witnesses and is_limited_by_durability(result):
+        yield from wrapped("A witness stores no data, so data can be lost although a quorum remains.")
     if limit := describe_limit(result):
         yield from ("", *wrapped(limit))
     if result.availability:

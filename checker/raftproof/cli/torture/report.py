@@ -30,7 +30,7 @@ CHECKS = (
     "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start (simulated runs only)",
     "calls never hang; stopped nodes close their files; nodes can restart after a power failure (simulated runs only)",
     "corrupted state is detected by comparing replicas, with no false alarms (simulated runs only)",
-    "a request id is applied only once; library nodes survive long faults and interrupted recoveries "
+    "a retried request id has no further effect; embedded nodes survive long faults and interrupted recoveries "
     "(simulated runs only)",
 )
 
@@ -178,7 +178,7 @@ def summary_lines(series: TortureSeries) -> Iterator[str]:
 def detail_lines(runs: Sequence[TortureRun]) -> Iterator[str]:
     yield f"Seeds:    {span(runs[0].seed, runs[-1].seed)}"
     for key, counter in totals(runs).items():
-        counts = [f"{COUNTER_LABELS.get(name, name)}: {number:,}" for name, number in sorted(counter.items())]
+        counts = sorted(f"{COUNTER_LABELS.get(name, name)}: {number:,}" for name, number in counter.items())
         yield from wrapped_list(counts or ["none"], ",", f"{TOTALS_TITLES[key] + ':':10}")
     yield from ("", "Checks:")
     for check in CHECKS:

@@ -220,7 +220,7 @@ def prove_code(
         options: The solver's seed, and any additional checks to run.
         progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
             name of the theorem that has just finished.
-        tasks: Workers that prove the theorems in parallel.
+        tasks: A worker pool from `raftproof.tasks.tasks_on`, to prove the theorems in parallel.
 
     Returns:
         One result per theorem. The proof stops at the first counterexample, which is a single step of the code. The

@@ -285,8 +285,8 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
         text: A comma-separated list of zones. For each zone, give a server count ("2,2,1") or server names ("a+b,c").
             You can name the zones ("east=2,west=1"), and group them into regions ("eu/east=2,us/west=1").
             The default names are z0, z1, ... for zones and s0, s1, ... for servers.
-        earlier: The servers that each zone had before a membership change. Pass this argument so that existing servers
-            keep their names. For example, if zone east had the servers a, b and c, then "east=2" means a and b.
+        earlier: The zones before a membership change, so that existing servers keep their names. For example, with
+            `earlier={"east": ("a", "b", "c")}`, the text "east=2" keeps a and b.
 
     Returns:
         The servers in each zone. Empty zones are omitted.

@@ -86,8 +86,8 @@ class PlanResult:
             decide. If the members were read from `etcdctl member list`, "refuted" can also mean that etcd would refuse
             every safe plan.
         survive: The failures that the cluster must survive at every stage of the change, such as losing any one zone.
-        plans: The plans that were tried, simplest first. If the problem lies in the initial or the target cluster
-            itself, the list holds a single item, whose `flaw` describes that problem.
+        plans: The plans that were tried, simplest first. If the initial or the target cluster is itself unsafe, there
+            is only one item, and its `flaw` says why.
         has_no_order: True if adding and removing the servers one at a time is unsafe in every order.
         inconclusive_reason: Why the search gave up, if the verdict is "inconclusive".
         temporary: The zones that have room for a temporary server during the change. For example, `("east", "east")`
@@ -155,8 +155,8 @@ def plan_change(
             name.
         end: The target deployment.
         survive: The failures that the cluster must survive at every stage of the change, such as "zone" (any one zone
-            fails) or "2 servers". The default is the loss of a server, a rack, a zone, a region, or a zone plus a
-            server. The default leaves out any loss that `start` or `end` cannot survive.
+            fails) or "2 servers". By default, the cluster must survive each of these failures if both `start` and
+            `end` do: "server", "rack", "zone", "region" and "zone+server".
         joint: Whether a plan may use joint consensus. Pass False for etcd, whose API supports only single-server
             changes.
         temporary: The zones in which the plan may add a temporary server, as a last resort. For example,

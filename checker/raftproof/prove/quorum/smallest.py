@@ -89,14 +89,14 @@ def smallest_deployment(
         max_zones: The maximum number of zones to use.
         rule: The quorum size for elections and commits, as a formula in n, the number of servers. Defaults to a
             majority.
-        election_rule: The rule for elections, instead of `rule`.
+        election_rule: The quorum size for elections, as a formula such as "n - 1". Cannot be combined with `rule`.
         commit_rule: The rule for commits, instead of `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
         write_rule: The rule for writes in a leaderless store.
 
     Returns:
-        A result whose `placements` give the fewest servers needed with one zone, with up to two zones, and so on. If no
-        number of servers is enough for a given number of zones, that placement has the verdict "refuted".
+        A result with one entry in `placements` for each zone limit, from 1 to `max_zones`. Each entry gives the fewest
+        servers needed, or has the verdict "refuted" if no cluster size works.
 
     Raises:
         UsageError: A quorum rule or an item of `survive` is invalid.

@@ -74,15 +74,14 @@ class DeploymentResult:
             - "inconclusive": the search reached its limit, so the other attributes are incomplete.
         outcomes: The result of each individual check.
         counterexample: Two quorums that should overlap but do not, or None.
-        failures: The smallest failure that breaks an ability, indexed by outage and ability. For instance,
-            `failures[Loss(zones=1)]["elect"]` names a zone whose failure prevents elections, or is None if there is
-            no such zone.
+        failures: Examples of the outages that the cluster does not survive. For instance,
+            `failures[Loss(zones=1)]["elect"]` names a zone whose failure prevents elections, or is None if there is no
+            such zone.
         resilience: For each ability, the number of server failures tolerated. `resilience["commit"] == 2` means that
             the cluster can still commit after any two servers fail. The value is -1 if the ability is already lost,
             for example because you marked too many servers as down.
-        availability: The probability that the cluster has each ability, given the failure probabilities that you
-            passed. One extra key, "serve", gives the probability that all operations (such as electing and committing)
-            work at the same time.
+        availability: For each ability, such as "elect" or "commit", the probability that it works, given your failure
+            probabilities. The extra key "serve" gives the probability that all operations work at once.
     """
 
     deployment: Deployment
@@ -124,12 +123,12 @@ class DeploymentResult:
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
     yield CRASH_FAULTS
     if deployment.down:
-        yield f"{down_text(deployment)} permanently; failure counts refer to other servers"
+        yield f"{down_text(deployment)} permanently; only further failures are counted"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
         yield "a witness stores no data and never leads"
-        yield "in every election, at least one server with data is as up to date as the witnesses"
+        yield "during an election, no witness is ahead of all the servers that store data"
     if deployment.learners:
         yield "a learner does not count as a copy of the data"
 

@@ -45,7 +45,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def total(self) -> int:
-        """The total number of votes. A nested group adds its weight (1 by default), not its servers' votes."""
+        """The sum of the weights of this system's parts. Each part is a server or a nested quorum system."""
         return sum(weight for weight, _ in self.parts)
 
     @property

@@ -256,7 +256,7 @@ def smallest_two_server_change() -> str:
 
 
 @theorem(
-    "Joint quorums overlap with all others",
+    "Joint quorums overlap with old, new and joint quorums",
     "A joint quorum has majorities of both the old and new servers. It shares a server with every joint quorum, and "
     "with every old majority and every new majority.",
     "Raft paper, section 6; thesis, section 4.3",

@@ -111,13 +111,14 @@ def prove_raft(
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total number of obligations, and the name of the
             next obligation.
-        tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
+        tasks: A worker pool from `raftproof.tasks.tasks_on`, to prove the theorems in parallel. The pool is used only
+            for the built-in specification.
         on_result: Called with the outcome of each theorem as soon as that outcome is known. Use this callback to save
             the outcomes, so that they are not lost if the proof is interrupted.
 
     Returns:
-        The outcome of each theorem, and the proofs that were found. The result's `certificate` method returns these
-        proofs in the form that a later call accepts.
+        The outcome of each theorem, and the proofs that were found. To reuse the proofs in a later call, pass
+        `certificate=result.certificate()`.
 
     Raises:
         ModelError: The specification is not well formed.

@@ -45,9 +45,9 @@ class Mutant:
 
 
 # The reasons for `invisible`
-NEXT_INDEX = "it does not model next_index or flow control"
-OUTPUTS = "it does not model timers, message sizes or the state machine"
-ONLY_LIVENESS = "it describes only safety, not liveness"
+NEXT_INDEX = "the specification does not model next_index or flow control"
+OUTPUTS = "the specification does not model timers, message sizes or the state machine"
+ONLY_LIVENESS = "the specification describes only safety, not liveness"
 
 MUTANTS: dict[str, Mutant] = {}
 

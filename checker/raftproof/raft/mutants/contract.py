@@ -78,7 +78,7 @@ class CampaigningLeaderSendsHeartbeats(Raft):
     properties.NO_DISRUPTIVE_ELECTION,
     Bounds(terms=2, writes=0, pre_vote=True, candidates={1: 0, 2: 1}),
     "Raft thesis, section 9.6",
-    invisible="it lets a leader step down at any time",
+    invisible="the specification lets a leader step down at any time",
 )
 class StepsDownForPreVote(Raft):
     """A leader steps down when a server in the same term asks for a pre-vote."""

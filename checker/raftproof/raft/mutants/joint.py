@@ -14,7 +14,7 @@ REMOVES_TWO = Bounds(terms=2, writes=0, changes=1, joint=True, candidates={1: 0,
 
 @mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "CCF #3948, async-raft #62", "BecomeLeader")
 class JointElectionByUnion(Raft):
-    """In joint consensus, a candidate wins with a majority of old and new voters combined, not of each group."""
+    """In joint consensus, a candidate needs one overall majority, instead of separate old and new majorities."""
 
     def is_quorum(self, state: core.ServerState, servers: Collection[int]) -> bool:
         voters = self.configuration(state).all_voters

@@ -80,7 +80,7 @@ LOST_PROMOTION = Bounds(
 
 @mutant(properties.AVAILABILITY, LOST_PROMOTION, "an earlier version of this implementation", invisible=ONLY_LIVENESS)
 class LearnerNeverCampaigns(Raft):
-    """A learner never campaigns, even when no other server can win because the learner's log is newer."""
+    """A learner whose promotion is pending can block every other candidate, but never starts an election itself."""
 
     def must_campaign(self, state: core.ServerState, request: core.VoteRequest) -> bool:
         return False

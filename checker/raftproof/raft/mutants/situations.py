@@ -74,7 +74,7 @@ class KeepsRanking(Raft):
     "AdvanceCommitIndex",
 )
 class RankingGoesStale(KeepsRanking):
-    """A leader sorts its followers by match_index once, but does not sort them again when a follower advances."""
+    """A leader ranks its followers by match_index, but does not update a follower's rank when it advances."""
 
     def replicating_to(self, leader: Any, follower: int) -> core.ServerState:
         ranking = leader.ranking

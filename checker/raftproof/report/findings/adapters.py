@@ -249,7 +249,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     if parts := judgement.sampled:
         runs = counted(sum(part.runs for part in parts), "run")
         recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
-        scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "of the explored clusters"
+        scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "that follow explored paths"
         requests = counted(sum(part.requests for part in parts), "request")
         yield f"Sampled: {runs} {scope}, plus {recoveries}. In total, the adapter received {requests}."
     if steps := judgement.queue_steps[False]:
@@ -271,14 +271,14 @@ def exploration_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         bounds = exploration_fact(explorations[0], judgement).text.partition("\n")[0]
         yield f"Explored {'completely' if complete else 'in part'}: {bounds}.{assumption}"
     elif explorations:
-        text = f"Explored: {len(complete)} of the {len(explorations)} started explorations finished"
+        text = f"Explored: {len(explorations)} explorations started and {len(complete)} finished"
         if complete:
             servers = counted(max(summary.bounds.all_servers for summary in complete), "server")
             terms = counted(max(summary.bounds.terms for summary in complete), "term")
             states = counted(sum(summary.states for summary in complete), "state")
-            text += f", covering {states} with up to {servers} and {terms}"
+            text += f", covering {states} (at most {servers} and {terms})"
         if any(summary.bounds.candidates or summary.bounds.cut for summary in complete):
-            text += ", some with restricted candidates or cut links"
+            text += "; some restrict candidates or cut links"
         yield f"{text}.{assumption}"
     for summary in explorations:
         if summary.explanation:  # how an unsound hash showed, which the user needs to fix the adapter

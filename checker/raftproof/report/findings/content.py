@@ -165,7 +165,8 @@ def describe_cluster_sizes(judgement: SuiteJudgement[Any]) -> str:
 
 
 def statistics_remark(judgement: SuiteJudgement[Any]) -> str:
-    statistics = ", ".join(f"{name} ({count:,})" for name, count in judgement.statistics.items())
+    labels = {"commits found on disks": "commits checked for durability"}
+    statistics = ", ".join(f"{labels.get(name, name)} ({count:,})" for name, count in judgement.statistics.items())
     return statistics and f"Totals for these runs: {statistics}."
 
 

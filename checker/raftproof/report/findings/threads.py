@@ -22,7 +22,7 @@ from raftproof.report.narration.threads import TimelineNarrator, shown_state
 from raftproof.threads.events import command_name, server_name
 from raftproof.threads.reproductions import FEATURES, RunReproduction
 from raftproof.threads.verdict import ThreadsJudgement
-from raftproof.wording import counted, listed
+from raftproof.wording import counted, listed, name_the_server
 from raftspec.properties import CATALOGUE
 
 
@@ -104,11 +104,10 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
     for number, deviation in found.causes:
         moment = found.timeline[number - 1]
         # A change of the state is seen only at the end of its critical section.
-        place = moment.place and f", {'before reaching' if moment.input else 'at'} {moment.place}"
+        place = moment.place and f", {'in the code leading up to' if moment.input else 'at'} {moment.place}"
         where = f"in event {narrator.numbers[number]}{place}"
-        yield ReportRow(
-            "cause" if is_safety else "after", f"{deviation.guard}: {deviation.first.reason}. This happens {where}."
-        )
+        reason = name_the_server(deviation.first.reason)
+        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}: {reason}. This happens {where}.")
     if is_safety and not found.causes:
         yield ReportRow("cause", "unknown: the violation could not be traced to a single event")
     for event in found.events:

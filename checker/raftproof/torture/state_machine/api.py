@@ -113,8 +113,8 @@ def torture_machine(
             function should fail an assertion or return False.
         left_out: The attributes that may differ between replicas, such as a cache. Name each one as "Class.attribute".
         state: A function that takes a replica and returns the state to compare. By default, the test compares the
-            replicas' attributes. A `DiskMachine` needs this function, unless the machine stores its state in SQLite and
-            keeps the database connections in its attributes.
+            replicas' attributes. For a `DiskMachine`, it compares only the SQLite databases whose connections are
+            attributes. If your `DiskMachine` stores its state elsewhere, you must pass this function.
         runs: The number of runs. Each run applies about 200 commands.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on. The same seed produces the same
             commands and faults.

@@ -89,7 +89,7 @@ def test_the_verdict_counts_exact_and_sampled_cases(tmp_path: Path, capsys: pyte
     out, err = capsys.readouterr()
     counts = json.loads(report.read_text(encoding="utf-8"))["counts"]
     assert (
-        "HOLDS: all properties are true within the bounds, although Recovery was tested partly by random runs."
+        "HOLDS: all properties are true within the bounds, except that Recovery was not checked exhaustively."
         in " ".join(out.split())
     )
     assert f"{counts['exact_cases']} fault scenarios checked exhaustively" in out

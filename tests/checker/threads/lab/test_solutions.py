@@ -108,8 +108,10 @@ def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capt
     found, document = tmp_path / "found", tmp_path / "result.json"
     assert main(["judge", "lab", str(folder), "--runs", "100", "--save", str(found), "--json", str(document)]) == 1
     text = capsys.readouterr().out
-    assert re.search(r"cause +commit-of-old-terms, in event \d+, before raft\.go:\d+ \(sendEntries\)", text)
-    assert "inject the same kinds of faults" in text
+    words = " ".join(text.split())
+    place = r"in event \d+, in the code leading up to raft\.go:\d+ \(sendEntries\)"
+    assert re.search(rf"cause commit-of-old-terms: [^.]*\. This happens {place}", words)
+    assert "inject the same kinds of faults" in words
     assert "Raft forbids this: commit-of-old-terms" in (found / "report.html").read_text()
     reproduction = json.loads(document.read_text())["details"]["findings"][0]["reproductions"][0]
     assert (reproduction["rule"], reproduction["course_faults_suffice"]) == ("State Machine Safety", True)

@@ -91,7 +91,7 @@ FirstConfiguration == [voters |-> Server, outgoing |-> {}]
 
 \* Two election quorums share a server if their configurations are equal or one step apart. (section 5.2;
 \* thesis, sections 4.1 and 4.3. Proved for every number of servers: "Any two quorums share a server", "Adding
-\* or removing one server is safe", "Joint quorums overlap with all others")
+\* or removing one server is safe", "Joint quorums overlap with old, new and joint quorums")
 ASSUME QuorumsIntersect ==
     \A q, r \in Quorum, g, h \in Configuration :
           IsQuorum(q, g) /\ IsQuorum(r, h) /\ (g = h \/ MayFollow(g, h))
