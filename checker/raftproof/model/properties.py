@@ -389,8 +389,8 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. By default, it is enough for one process to reach it. With
-            `over="pair"`, one pair is enough. For a goal that all processes must reach, pass `over="cluster"`.
+        goal: Returns whether the goal is reached. If it is called for each process or pair (see `over`), one True
+            result is enough. For a goal that all processes must reach, pass `over="cluster"`.
         over: What `goal` looks at: one "process", a "pair" of processes, or the whole "cluster". See `always` for the
             arguments that `goal` receives in each case.
         unfair: A function that returns True for events that are never forced to happen, such as crashes. It receives

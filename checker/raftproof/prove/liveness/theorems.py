@@ -187,8 +187,9 @@ def prove_liveness(
         tasks: A worker pool from `raftproof.tasks.tasks_on`, to prove the theorems in parallel.
 
     Returns:
-        One result per theorem. The proof stops at its first counterexample, which shows a step of the code that breaks
-        a lemma. Such a step is not always a bug, because the lemmas are stricter than liveness itself.
+        One result for each theorem that was attempted. The function stops at the first counterexample, which is a step
+        of the code that breaks one of the proof's lemmas. Such a step is not always a bug, because the lemmas are
+        stricter than liveness itself.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

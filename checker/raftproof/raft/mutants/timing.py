@@ -66,7 +66,7 @@ class PauseRestartsQuorumTimer(Raft):
     invisible=ONLY_LIVENESS,
 )
 class AsksOneFirst(Raft):
-    """A server starts an election once a single peer grants it a pre-vote, and so keeps disrupting other candidates."""
+    """A server starts an election after one pre-vote instead of a majority, and so disrupts other candidates."""
 
     def campaign(self, state: core.ServerState) -> core.Step:
         return self.start_election(state) if self.is_quorum(state, {state.id}) else self.request_pre_votes(state)
