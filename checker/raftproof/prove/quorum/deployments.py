@@ -57,8 +57,8 @@ class Deployment:
             the server names are taken from `weights`, or failing that, from the quorum rules.
         rule: The quorum rule for elections and commits: a size such as "n // 2 + 1", where n is the total number of
             votes, or an expression such as "majority(a, b, c)".
-        election_rule: The quorum rule for elections. If given, it takes precedence over `rule`.
-        commit_rule: The quorum rule for commits. If given, it takes precedence over `rule`.
+        election_rule: The quorum rule for elections. Cannot be combined with `rule`.
+        commit_rule: The quorum rule for commits. Cannot be combined with `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
             Omit this rule if the system has no such reads.
         write_rule: The rule for writes in a leaderless store.

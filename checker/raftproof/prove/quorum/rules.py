@@ -190,8 +190,8 @@ def check_quorum_rule(
 
     Args:
         rule: The rule for both elections and commits.
-        election_rule: The quorum rule for elections. If given, it takes precedence over `rule`.
-        commit_rule: The quorum rule for commits. If given, it takes precedence over `rule`.
+        election_rule: The quorum rule for elections. Cannot be combined with `rule`.
+        commit_rule: The quorum rule for commits. Cannot be combined with `rule`.
         read_rule: The rule for quorum reads, if the system uses them. In a quorum read, a client asks a quorum of
             servers and takes the newest copy.
         write_rule: The rule for writes in a leaderless store.

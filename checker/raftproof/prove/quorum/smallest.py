@@ -90,7 +90,7 @@ def smallest_deployment(
         rule: The quorum size for elections and commits, as a formula in n, the number of servers. Defaults to a
             majority.
         election_rule: The quorum size for elections, as a formula such as "n - 1". Cannot be combined with `rule`.
-        commit_rule: The quorum rule for commits. If given, it takes precedence over `rule`.
+        commit_rule: The quorum rule for commits. Cannot be combined with `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
         write_rule: The rule for writes in a leaderless store.
 
