@@ -1,5 +1,6 @@
 """Whole servers under faults, in virtual time: nothing is found, a seed repeats all, and mutants are caught."""
 
+import os
 import re
 from pathlib import Path
 
@@ -10,7 +11,14 @@ from raftproof.history import judge as history_judge
 from raftproof.raft import MUTANTS as CORE_MUTANTS
 from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
-from raftproof.torture.runs import FAULTS_PER_SIMULATION, TorturePlan, torture, torture_library, torture_servers
+from raftproof.torture.runs import (
+    FAULTS_PER_SIMULATION,
+    TorturePlan,
+    TortureRun,
+    torture,
+    torture_library,
+    torture_servers,
+)
 from raftproof.torture.simulated.faults import FAULT_KINDS
 from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover
@@ -91,8 +99,16 @@ def test_a_run_that_exceeds_its_steps_is_inconclusive(tmp_path: Path, monkeypatc
 
 
 @pytest.mark.thorough
-def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
-    one, two = (torture(TorturePlan(7, 3), tmp_path / name) for name in ("one", "two"))
+def test_the_same_seed_does_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The runs get process ids of different lengths, because a server writes its id to the simulated disk."""
+
+    def run_in_process(process_id: int, name: str) -> TortureRun:
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "getpid", lambda: process_id)
+            return torture(TorturePlan(2, 3), tmp_path / name)
+
+    one = run_in_process(123, "one")
+    two = run_in_process(12345, "two")
     assert one.counts == two.counts
     for file in (HISTORY_FILE, TRACE_FILE, FAULTS_FILE):
         assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "two" / file).read_bytes()

@@ -158,6 +158,10 @@ class MemoryFileSystem(SystemCalls):
         self._last_descriptor = 3
         self._mutex = threading.RLock()
 
+    def process_id(self) -> int:
+        """Return a fixed id. It is written to the lock file, whose length affects the random choices in a crash."""
+        return 10_000
+
     def is_regular(self, descriptor: int) -> bool:
         return not self._open[descriptor].is_directory
 

@@ -445,7 +445,7 @@ def acquire_lock(files: Files, path: Path) -> File:
     try:
         take_lock(lock)
         lock.truncate(0)
-        lock.write(b"%d\n" % os.getpid(), 0)
+        lock.write(b"%d\n" % files.system.process_id(), 0)
     except BaseException:
         lock.close()
         raise

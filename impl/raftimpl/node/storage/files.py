@@ -74,6 +74,9 @@ class SystemCalls:
         except RuntimeError as error:
             raise DiskError(f"cannot start the threads of the data directory: {error}; see ulimit -u") from error
 
+    def process_id(self) -> int:
+        return os.getpid()
+
     def new_lock(self) -> contextlib.AbstractContextManager[object]:
         return threading.Lock()
 
