@@ -314,7 +314,7 @@ NEW_LEADER: tuple[Lemma, ...] = (
     Proposition(
         "a common server",
         implies(all_of(elected[now]), share_a_server(voters[now], q)),
-        "If the term already has a winner, its quorum overlaps the candidate's quorum.",
+        "If the term already has a winner, the winner's quorum overlaps the candidate's.",
     ),
     Proposition("fresh term", ~elected[now], "No other server has won the term."),
 )

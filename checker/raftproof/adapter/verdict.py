@@ -295,7 +295,8 @@ def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
         yield SkippedPart("the rest of the suite", suite.early_end)
     if plan.single is not None:
         yield SkippedPart(
-            "the default suite (scripted scenarios, random runs, and other bounds)", "only one exploration was selected"
+            "the default suite (scripted scenarios, random runs, and further explorations)",
+            "only one exploration was selected",
         )
     elif skipped := [method for method in METHODS if method not in plan.methods]:
         yield SkippedPart(f"the test phases that --only skipped ({listed(skipped)})")

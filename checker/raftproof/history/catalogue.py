@@ -33,7 +33,7 @@ class HistoryFormat:
 
 
 FORMATS: dict[str, HistoryFormat] = {
-    "jepsen": HistoryFormat("register log printed by Jepsen", jepsen.read_register_log, "register"),
+    "jepsen": HistoryFormat("Jepsen's older log of a single register", jepsen.read_register_log, "register"),
     "porcupine": HistoryFormat("key-value log of Porcupine's test data", jepsen.read_key_value_log, "keyvalue"),
     "edn": HistoryFormat("history.edn of Jepsen, Maelstrom or Knossos", jepsen.read_edn_history, "register"),
     "text": HistoryFormat("history.txt or jepsen.log", jepsen.read_text_history, "register"),

@@ -59,9 +59,9 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state that is just "
-    "a visited state minus some messages. `abstraction` explores similar states together, such as those "
-    "with the same terms, logs and votes. The last two modes need --network duplicating. [default: the fastest mode "
+    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` and `abstraction` are faster, "
+    "because they skip redundant states and merge similar states, respectively. They miss no violation, but need "
+    "--network duplicating. [default: the fastest mode "
     "that applies]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")

@@ -75,8 +75,7 @@ WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but 
 LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
 DOWN = FAILURES.option(
     "SERVERS",
-    "Servers or zones that have failed, such as s0,s1. You can also pass a file with the output of "
-    "`etcdctl endpoint health -w json`.",
+    "Servers or zones that have failed, such as s0,s1. Also accepts a file from `etcdctl endpoint health -w json`.",
 )
 SURVIVE = FAILURES.option(
     "LOSS",

@@ -37,8 +37,8 @@ CUT = CLUSTER.option(
 )
 SECONDS = RUNS.option(
     "SECONDS",
-    "How long each run injects faults. With --simulated, this is the total time for all runs instead. If you give "
-    "both --simulated and --runs, this option is ignored.",
+    "How long each run injects faults. With --simulated, this is instead an alternative to --runs: new runs start "
+    "until the time is up.",
 )
 SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")

@@ -155,8 +155,8 @@ def plan_change(
             name.
         end: The target deployment.
         survive: The failures that the cluster must survive at every stage of the change, such as "zone" (any one zone
-            fails) or "2 servers". By default, the cluster must survive each of these failures if both `start` and
-            `end` do: "server", "rack", "zone", "region" and "zone+server".
+            fails) or "2 servers". The default list is "server", "rack", "zone", "region" and "zone+server", minus any
+            failure that `start` or `end` cannot survive.
         joint: Whether a plan may use joint consensus. Pass False for etcd, whose API supports only single-server
             changes.
         temporary: The zones in which the plan may add a temporary server, as a last resort. For example,

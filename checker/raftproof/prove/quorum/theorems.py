@@ -322,7 +322,7 @@ def two_zones() -> Iterator[Query]:
 
 
 @theorem(
-    "A cluster survives losing a zone that holds under half of the voters",
+    "A cluster stays available if a failed zone has under half of the voters",
     "For every n >= 1, a majority remains after the loss of a zone if and only if that zone holds fewer than half of "
     "the voters.",
     "Raft paper, section 5.2",
@@ -334,9 +334,9 @@ def survives_a_zone() -> Iterator[Query]:
 
 
 @theorem(
-    "Committed writes survive losing a zone that holds up to half of the voters",
+    "No committed write is lost if a failed zone has at most half of the voters",
     "If a zone holds at most half of the voters, every majority includes a server outside that zone. A larger zone "
-    "can commit a write on its own.",
+    "may hold all copies of a committed write.",
     "Raft paper, section 5.4.3",
 )
 def keeps_writes_without_a_zone() -> Iterator[Query]:

@@ -33,8 +33,8 @@ JOINT = "Joint quorums overlap with old, new and joint quorums"
 INDEXES = "The highest index held by a quorum is computed correctly (up to 5 servers)"
 TWO_ZONES = "Two zones are never enough to survive a zone outage"
 ZONE = (
-    "A cluster survives losing a zone that holds under half of the voters",
-    "Committed writes survive losing a zone that holds up to half of the voters",
+    "A cluster stays available if a failed zone has under half of the voters",
+    "No committed write is lost if a failed zone has at most half of the voters",
 )
 ALL = [LEAST, OVERLAP, SMALLER, EXACTLY, ODD, EVEN, USELESS, ONE, TWO, JOINT, TWO_ZONES, *ZONE, INDEXES]
 
