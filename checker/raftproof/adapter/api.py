@@ -99,7 +99,7 @@ def judge_adapter(
     Raises:
         AdapterError: The adapter cannot begin its first run.
         FormatError: The baseline is invalid.
-        UsageError: An argument is invalid, or the command cannot be started.
+        UsageError: An argument is invalid, or the adapter's program cannot be started.
 
     Examples:
         >>> import sys
@@ -220,7 +220,7 @@ def replay_schedule(
     Raises:
         AdapterError: The adapter cannot begin the run.
         FormatError: The schedule file or the baseline is invalid.
-        UsageError: An argument is invalid, or the command cannot be started.
+        UsageError: An argument is invalid, or the adapter's program cannot be started.
 
     Examples:
         >>> import sys

@@ -84,7 +84,7 @@ class Clock:
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """A function that tells the checker which process states must not be merged.
+    """A function that extracts the important facts from a process's state, as a hint for the checker.
 
     To save time, the checker merges similar states of a process at the end of each round (term or ballot). It keeps two
     states apart if this function returns different results for them. So return whatever affects later rounds, such as

@@ -230,7 +230,7 @@ def scripted(
         A `ScriptedCluster` whose servers start with empty disks.
 
     Raises:
-        UsageError: The command cannot be started.
+        UsageError: The adapter's program cannot be started.
         AdapterError: The adapter breaks the protocol.
 
     Examples:

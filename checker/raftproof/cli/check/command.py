@@ -59,8 +59,8 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` and `abstraction` are faster, "
-    "because they skip redundant states and merge similar states, respectively. They miss no violation, but need "
+    "in plain Python. `variables` is BFS for your own TLA+-style models. `subsumption` skips redundant states, and "
+    "`abstraction` merges similar states. Those two are faster and miss no violation, but need "
     "--network duplicating. [default: the fastest mode "
     "that applies]",
 )

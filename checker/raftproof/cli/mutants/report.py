@@ -23,7 +23,7 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
     for mutant in mutants:
         effect = f'Violates the property "{mutant.violates}"' if mutant.violates else "Harmless: violates no property"
         if mutant.action:
-            effect += f". The first incorrect step breaks the rules of the action {mutant.action}"
+            effect += f". It also takes a step that the specification forbids (see its action {mutant.action})"
         facts = [mutant.description, f"{effect}.", *invisibility_note(mutant), f"Source: {mutant.source}"]
         paragraphs.append("\n".join([mutant.name, *wrapped("\n".join(facts), INDENT)]))
     return "\n\n".join(paragraphs)

@@ -55,7 +55,8 @@ def judge_trace(
 
         - "accept": every step follows the specification, or is tolerated by `allow`.
         - "deviates": a step deviates from the specification, but no safety property is violated.
-        - "reject": a safety property is violated, or a step deviates while `strict` is on (always, for etcd traces).
+        - "reject": a safety property is violated, or a step deviates in a strict check. Traces in the etcd format are
+          always checked strictly.
         - "inconclusive": the check could not be completed.
 
     Raises:

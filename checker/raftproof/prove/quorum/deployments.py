@@ -61,7 +61,7 @@ class Deployment:
         commit_rule: The quorum rule for commits. Cannot be combined with `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
             Omit this rule if the system has no such reads.
-        write_rule: The rule for writes in a leaderless store.
+        write_rule: The quorum rule for writes, if you are checking a leaderless store such as Dynamo instead of Raft.
         weights: Each server's voting weight, 1 by default.
         witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
         learners: Servers that do not count towards any quorum.

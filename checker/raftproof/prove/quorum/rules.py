@@ -194,7 +194,7 @@ def check_quorum_rule(
         commit_rule: The quorum rule for commits. Cannot be combined with `rule`.
         read_rule: The rule for quorum reads, if the system uses them. In a quorum read, a client asks a quorum of
             servers and takes the newest copy.
-        write_rule: The rule for writes in a leaderless store.
+        write_rule: The quorum rule for writes, if you are checking a leaderless store such as Dynamo instead of Raft.
         fast_rule: The rule for fast quorums, which accept a value without a leader.
         byzantine: The maximum number of Byzantine servers in a cluster of n servers, such as "(n - 1) // 3".
         fixed_members: Assume that no server is ever added or removed, so that quorums need not intersect across a

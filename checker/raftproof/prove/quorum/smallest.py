@@ -92,7 +92,7 @@ def smallest_deployment(
         election_rule: The quorum size for elections, as a formula such as "n - 1". Cannot be combined with `rule`.
         commit_rule: The quorum rule for commits. Cannot be combined with `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
-        write_rule: The rule for writes in a leaderless store.
+        write_rule: The quorum rule for writes, if you are checking a leaderless store such as Dynamo instead of Raft.
 
     Returns:
         A result with one entry in `placements` for each zone limit, from 1 to `max_zones`. Each entry gives the fewest

@@ -140,7 +140,7 @@ def smaller_quorums_miss() -> Iterator[Query]:
 
 
 @theorem(
-    "n servers survive exactly fault_tolerance(n) failures",
+    "fault_tolerance(n) correctly computes how many failures n servers survive",
     "For every n >= 1, the surviving servers are a quorum if and only if at most fault_tolerance(n) servers fail.",
     "Raft paper, section 2",
 )

@@ -150,7 +150,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
     shrunk = "; not shrunk" if found.original_length is None and found.found_by != REPLAY else ""
     if (found.original_length or 0) > found.length:
-        shrunk = f"; shrunk from {found.original_length:,} requests"
+        shrunk = f"; shrunk from {found.original_length:,} steps"
     yield ReportRow("found by", found.found_by + shrunk)
     if not found.is_repeated:
         yield ReportRow("warning", "a replay did not reproduce this; is the adapter deterministic?")

@@ -23,7 +23,7 @@ from raftspec.proof import RAFT
 LEAST = "A majority is (n+1)/2 rounded up"
 OVERLAP = TWO_QUORUMS_SHARE_A_SERVER
 SMALLER = "No smaller quorum is safe"
-EXACTLY = "n servers survive exactly fault_tolerance(n) failures"
+EXACTLY = "fault_tolerance(n) correctly computes how many failures n servers survive"
 ODD = "2k+1 servers survive k failures"
 EVEN = "2k servers survive k-1 failures"
 USELESS = "2k servers survive no more failures than 2k-1 servers"
