@@ -55,8 +55,7 @@ def judge_trace(
 
         - "accept": every step follows the specification, or is tolerated by `allow`.
         - "deviates": a step deviates from the specification, but no safety property is violated.
-        - "reject": a safety property is violated, or a step deviates in a strict check. Traces in the etcd format are
-          always checked strictly.
+        - "reject": a safety property is violated, or a step deviates in a strict check (see `strict`).
         - "inconclusive": the check could not be completed.
 
     Raises:
