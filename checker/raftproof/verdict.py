@@ -1,6 +1,16 @@
-"""The verdicts that all commands share. Every result stores its verdict in the `verdict` field."""
+"""The verdicts that all commands share, and the one rule that decides between them.
 
-from typing import Literal
+**A verdict is positive only if nothing that the command has seen contradicts or conditions it.** No result stores its
+verdict. Each result type reports a `Conclusion`: the claim that was asked for, what was established, and what remains
+open. The verdict, the JSON document, the JUnit file and the exit code are all computed from that conclusion.
+
+Three things are not open conditions, because they are part of the claim: the stated assumptions of a theorem, the
+bounds that were announced or requested, and *gaps*, which say how little a fully checked input shows.
+"""
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, replace
+from typing import Any, Literal, final
 
 Verdict = Literal[
     "holds", "proved", "accept", "not violated", "violated", "refuted", "reject", "inconclusive", "vacuous", "deviates"
@@ -17,7 +27,86 @@ Verdict = Literal[
 Each kind of question has its own word for yes, because the claims differ in strength: "not violated" proves nothing.
 Three more verdicts can answer any question:
 
-- inconclusive: a limit was reached, or the input has too little evidence. It is never a pass.
+- inconclusive: a condition is open, for example because a limit was reached. It is never a pass.
 - vacuous: nothing is violated, but an expected situation never occurred, so the result means little.
 - deviates: an implementation takes a step that the specification forbids, but no property is violated.
 """
+
+POSITIVE: tuple[Verdict, ...] = ("holds", "proved", "accept", "not violated")
+"""The verdicts that confirm a claim. Only these have the exit code 0."""
+
+NEGATIVE: tuple[Verdict, ...] = ("violated", "refuted", "reject")
+"""The verdicts that rest on a counterexample. They stand even if other parts of the claim remain open."""
+
+
+@dataclass(frozen=True)
+class Conclusion:
+    """What a check, a proof or a test has concluded about the claim that it was asked to decide.
+
+    Attributes:
+        claim: The statement that was asked for, as a clause such as "the history is linearizable".
+        outcome: What the evidence shows if the open conditions are ignored. Read `verdict` instead.
+        open_conditions: The reasons why the evidence does not establish the whole claim, each as a clause such as "the
+            health of m2 was not checked".
+        partial_claim: A weaker statement that was established in spite of the open conditions, or "" if there is none.
+
+    Examples:
+        >>> conclusion = Conclusion("3 servers tolerate 1 failure", "proved")
+        >>> conclusion.verdict
+        'proved'
+        >>> conclusion.with_open("the health of m2 was not checked").verdict
+        'inconclusive'
+    """
+
+    claim: str
+    outcome: Verdict
+    open_conditions: tuple[str, ...] = ()
+    partial_claim: str = ""
+
+    @property
+    def verdict(self) -> Verdict:
+        """The `outcome`, or "inconclusive" if a condition is open and there is no counterexample."""
+        return "inconclusive" if self.open_conditions and self.outcome not in NEGATIVE else self.outcome
+
+    @property
+    def is_positive(self) -> bool:
+        """Whether the whole claim was established."""
+        return self.verdict in POSITIVE
+
+    @property
+    def established(self) -> str:
+        """The claim if the verdict is positive. Otherwise the part of the claim that is known to be true, or ""."""
+        return self.claim if self.is_positive else self.partial_claim
+
+    def with_open(self, *conditions: str) -> "Conclusion":
+        """Return this conclusion with more open conditions."""
+        return replace(self, open_conditions=(*self.open_conditions, *conditions))
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields that every JSON report with a verdict contains."""
+        return {
+            "verdict": self.verdict,
+            "claim": self.claim,
+            "established": self.established or None,
+            "open_conditions": list(self.open_conditions),
+        }
+
+
+class BaseResult(ABC):
+    """The base class of all results. A subclass defines `conclusion`, and cannot define a verdict of its own."""
+
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        if "verdict" in vars(cls) or "verdict" in cls.__annotations__:
+            raise TypeError(f"{cls.__name__} defines a verdict: expected it to define only its conclusion")
+
+    @property
+    @abstractmethod
+    def conclusion(self) -> Conclusion:
+        """The claim that was asked for, what was established, and what remains open."""
+
+    @final
+    @property
+    def verdict(self) -> Verdict:
+        """The answer in one word. It is never positive while `conclusion.open_conditions` has an entry."""
+        return self.conclusion.verdict

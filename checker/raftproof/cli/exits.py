@@ -5,6 +5,8 @@ used for a reached limit, an invalid option and a bug in raftproof, so that a sc
 answer.
 """
 
+from raftproof.verdict import Conclusion
+
 SUCCESS = 0
 VIOLATED = 1
 USAGE_ERROR = 2
@@ -31,8 +33,13 @@ MEANINGS = {
     SUCCESS: "success: a verdict such as HOLDS, PROVED, ACCEPT or NOT VIOLATED",
     VIOLATED: "failure: a verdict such as VIOLATED, REFUTED or REJECT",
     USAGE_ERROR: "invalid options, configuration or file",
-    INCONCLUSIVE: "inconclusive: a limit was reached, or you pressed Ctrl-C",
+    INCONCLUSIVE: "inconclusive: a condition is open, such as a limit, Ctrl-C or missing input",
     VACUOUS: "vacuous: no property is violated, but an expected situation never occurred",
     DEVIATES: "deviates: the specification forbids a step, but no violation was found",
     INTERNAL_ERROR: "internal error",
 }
+
+
+def exit_code(conclusion: Conclusion) -> int:
+    """Return the exit code of a command that has reached this conclusion."""
+    return EXIT_CODES[conclusion.verdict]
