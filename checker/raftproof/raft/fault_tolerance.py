@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
 from raftproof.budget import INTERRUPTED, Budget, SearchLimits, SearchProgress
-from raftproof.engine import Counterexample
+from raftproof.engine import Counterexample, Result, check
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.symmetry import AsymmetryError
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties.availability import (
     FAILED,
@@ -29,11 +30,14 @@ from raftproof.raft.properties.availability import (
     after_failures,
     has_live_quorum,
 )
+from raftproof.raft.properties.invariants import STATE_INVARIANTS
 from raftproof.raft.properties.views import entries_committed
 from raftproof.raft.rules import variant_named
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
-from raftproof.wording import counted
+from raftproof.verdict import BaseResult, Conclusion
+from raftproof.wording import counted, listed
+from raftspec.quorum import fault_tolerance
 
 if TYPE_CHECKING:
     from raftproof.engine.subsumption.search import SubsumptionSearch
@@ -49,6 +53,11 @@ RUNS = {
 }
 """Bounds of the run before the failure, by cluster size."""
 
+
+MAJORITY_RULE = "any majority can commit a new write"
+"""The claim of a table in which the members change."""
+
+FIXED_MEMBERS_RULE = "2k+1 servers survive k failures, and 2k servers survive k-1"
 
 MIN_PARALLEL_VECTORS = 200
 """Smaller rows are computed in this process, because workers take time to start."""
@@ -112,6 +121,12 @@ class FailureRow:
     """The states visited after failures in search of a new write that cannot be committed."""
     seconds: float
     cells: tuple[Cell, ...]
+    violated: str | None = None
+    """A safety property that the run before the failures violates. A write that such rules commit is worth nothing."""
+
+    def should_survive(self, cell: Cell) -> bool:
+        """Return whether the survivors should commit a new write. If members change, a majority is always left."""
+        return self.bounds.changes > 0 or cell.failures <= fault_tolerance(self.bounds.servers)
 
     @property
     def survives(self) -> int | None:
@@ -122,13 +137,48 @@ class FailureRow:
         return next(unsure, len(self.cells)) - 1
 
 
+class WrongCell(NamedTuple):
+    """A cell that contradicts the specification, and a situation that shows it."""
+
+    row: FailureRow
+    cell: Cell
+    example: CellExample
+
+
 @dataclass(frozen=True)
-class FailureTable:
+class FailureTable(BaseResult):
     """The finished rows. `limit` says what stopped the work early, None if nothing did."""
 
     rows: tuple[FailureRow, ...]
     limit: str | None
     seconds: float
+
+    @property
+    def wrong_cells(self) -> list[WrongCell]:
+        """The cells in which a majority cannot commit a write, or a minority can."""
+        wrong = []
+        for row in self.rows:
+            for cell in row.cells:
+                example = cell.impossible_example if row.should_survive(cell) else cell.possible_example
+                if example:
+                    wrong.append(WrongCell(row, cell, example))
+        return wrong
+
+    @property
+    def unsafe_row(self) -> FailureRow | None:
+        """The first row whose run violates a safety property."""
+        return next((row for row in self.rows if row.violated), None)
+
+    @property
+    def conclusion(self) -> Conclusion:
+        claim = MAJORITY_RULE if any(row.bounds.changes for row in self.rows) else FIXED_MEMBERS_RULE
+        if self.wrong_cells or self.unsafe_row:
+            return Conclusion(claim, "violated")
+        if self.limit is None:
+            return Conclusion(claim, "holds")
+        sizes = listed([str(row.bounds.servers) for row in self.rows])
+        partial_claim = sizes and f"{claim}, for these cluster sizes: {sizes}"
+        return Conclusion(claim, "holds", (f"the table is not complete ({self.limit})",), partial_claim)
 
 
 def explore_failures(
@@ -246,7 +296,8 @@ class RowBuilder:
         begun = self.budget.seconds
         size = counted(bounds.servers, "server")
         self._note(f"exploring the states of {size}")
-        run = self._run(bounds)
+        safety = self._check_safety(bounds)
+        run = self._run(bounds, symmetry=safety is None or safety.symmetry)
         self._note(f"trying all failures of {size}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
         tasks = self._tasks if self._tasks.width > 1 and len(reached) >= MIN_PARALLEL_VECTORS else Tasks()
@@ -256,7 +307,29 @@ class RowBuilder:
             parts[part.failures].append(part)
             hopeless += visited
         cells = tuple(merge_cells(parts[failures]) for failures in sorted(parts))
-        self.rows.append(FailureRow(bounds, run.states, len(reached), hopeless, self.budget.seconds - begun, cells))
+        violated = safety.counterexample.violated if safety and safety.counterexample else None
+        seconds = self.budget.seconds - begun
+        self.rows.append(FailureRow(bounds, run.states, len(reached), hopeless, seconds, cells, violated))
+
+    def _check_safety(self, bounds: Bounds) -> Result | None:
+        """Check changed rules in the run before the failures, and learn whether they treat all servers alike."""
+        rules = rules_class(self._variant)
+        if rules is Raft:  # `raftproof check` covers these bounds
+            return None
+
+        def search(symmetry: bool) -> Result:
+            system = replace(raft_system(bounds, rules), audit=True)
+            seconds = self.budget.remaining_limits().max_seconds
+            return check(system, STATE_INVARIANTS, symmetry=symmetry, max_seconds=seconds, progress=self._progress)
+
+        try:
+            result = search(symmetry=True)
+        except AsymmetryError:
+            result = search(symmetry=False)
+        if result.verdict == "inconclusive":
+            require_time(self.budget)
+            raise UnfinishedError(str(result.limit))
+        return result
 
     def _search(self, tasks: Tasks, pending: Iterable[CellTask]) -> list[tuple[Cell, int]]:
         """Return the results in a fixed order, so that the examples do not depend on which worker is faster."""
@@ -271,14 +344,13 @@ class RowBuilder:
             raise
         return [results[failed] for failed in sorted(results)]
 
-    def _run(self, bounds: Bounds) -> "SubsumptionSearch":
+    def _run(self, bounds: Bounds, symmetry: bool) -> "SubsumptionSearch":
         from raftproof.engine.subsumption.search import SubsumptionSearch  # importing compiled code is slow
 
         system = raft_system(bounds, rules_class(self._variant), NonRaisingServer)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
-        run = SubsumptionSearch(
-            system, (), SearchOptions(SearchLimits(max_seconds=left), self._progress, workers=self._tasks.width)
-        )
+        options = SearchOptions(SearchLimits(max_seconds=left), self._progress, symmetry, self._tasks.width)
+        run = SubsumptionSearch(system, (), options)
         run.run()
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")

@@ -72,6 +72,22 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
         (f"--cut 0>2,1>2 --rules {__name__}:Unsticky --no-pre-vote", 1, ["UNAVAILABLE", "again and", "changed rules"]),
         (f"--cut 1>0,2>0 --rules {__name__}:NeverStepsDown --pre-vote", 1, ["UNAVAILABLE", "changed rules", "Exact"]),
         (f"--down 1,2 --rules {__name__}:RaisesAtCheckQuorum", 1, ["VIOLATED", f"KeyError: 'oops' ({__file__}:"]),
+        (
+            "--servers 4 --cut 0-2,0-3,1-2,1-3 --pre-vote --mutant half-rounded-up",
+            1,
+            ["VIOLATED", "State Machine Safety: s0 and s", "committed different entries at index 3"],
+        ),
+        (
+            "--down 0 --no-pre-vote --mutant vote-for-whoever-asks-first",
+            1,
+            ["VIOLATED", "has missed a write"],
+        ),
+        (
+            "--servers 4 --links 1-2,1-3 --down 0 --pre-vote",
+            3,
+            ["INCONCLUSIVE: writes may not resume if s1 has missed a write", "add --leader 0"],
+        ),
+        ("--servers 4 --links 1-2,1-3 --down 0 --pre-vote --leader 0", 0, ["AVAILABLE", "If s1 has missed a write"]),
         ("--cut 0-2 --max-seconds 0", 3, ["INCONCLUSIVE"]),
     ],
 )

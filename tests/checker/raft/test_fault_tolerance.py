@@ -19,7 +19,7 @@ from raftimpl.core.types import (
 )
 from raftproof import System, always_step, check
 from raftproof.budget import Budget
-from raftproof.cli.fault_tolerance.report import example_lines, verdict_of, wrong_cells
+from raftproof.cli.fault_tolerance.report import example_lines
 from raftproof.cli.main import main
 from raftproof.engine import Counterexample
 from raftproof.engine.protocol import SearchOptions
@@ -156,9 +156,9 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
     table = explore_failures((1, 2, 3), variant, runs=SMALL)
     assert table.limit is None
     assert answers(table) == {servers: RIGHT[servers] for servers in SMALL} | differing
-    assert verdict_of(table) == "violated"
-    assert {row.bounds.servers for row, _, _ in wrong_cells(table)} == set(differing)
-    for row, cell, example in wrong_cells(table):
+    assert table.verdict == "violated"
+    assert {row.bounds.servers for row, _, _ in table.wrong_cells} == set(differing)
+    for row, cell, example in table.wrong_cells:
         text = "\n".join(example_lines(row, cell, example))
         can_continue = example.continuation is not None
         assert ("is asked by a client to write new" in text) == can_continue
@@ -171,8 +171,8 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
     table = explore_failures((1, 2), variant, runs=runs_with_changes(2))
     assert table.limit is None
     assert answers(table) == {1: ["yes", "yes"], 2: ["yes", answer, "yes"]}
-    assert verdict_of(table) == ("holds" if answer == "yes" else "violated")
-    for row, cell, example in wrong_cells(table):
+    assert table.verdict == ("holds" if answer == "yes" else "violated")
+    for row, cell, example in table.wrong_cells:
         assert "the cluster may be unable to commit a write" in next(example_lines(row, cell, example))
 
 
@@ -296,13 +296,13 @@ def test_successors_of_a_hopeless_state_are_hopeless() -> None:
 
 def test_without_time_nothing_is_known() -> None:
     table = explore_failures((1, 2, 3), max_seconds=0.0, runs=SMALL)
-    assert (table.rows, table.limit, verdict_of(table)) == ((), "max_seconds=0", "inconclusive")
+    assert (table.rows, table.limit, table.verdict) == ((), "max_seconds=0", "inconclusive")
 
 
 def test_a_run_that_is_cut_short_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SubsumptionSearch, "run", lambda run: setattr(run, "limit", "max_seconds=1"))
     table = explore_failures((1, 2, 3), runs=SMALL)
-    assert (table.rows, table.limit, verdict_of(table)) == ((), "max_seconds=1", "inconclusive")
+    assert (table.rows, table.limit, table.verdict) == ((), "max_seconds=1", "inconclusive")
 
 
 def test_the_time_may_be_over_between_two_situations(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -324,7 +324,7 @@ def test_an_unforeseen_error_is_no_answer() -> None:
     table = explore_failures((1, 2), Breaks, runs=SMALL)
     assert answers(table) == {1: RIGHT[1]}
     assert table.limit == "a server raised ValueError: a bug"
-    assert verdict_of(table) == "inconclusive"
+    assert table.verdict == "inconclusive"
 
 
 def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
@@ -354,7 +354,7 @@ def test_ctrl_c_keeps_the_rows_that_are_finished(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(Continuations, "search", interrupted)
     table = explore_failures((1, 2, 3), runs=SMALL)
     assert answers(table) == {1: RIGHT[1], 2: RIGHT[2]}
-    assert (table.limit, verdict_of(table)) == ("interrupted", "inconclusive")
+    assert (table.limit, table.verdict) == ("interrupted", "inconclusive")
 
 
 def test_the_time_also_ends_a_long_search() -> None:

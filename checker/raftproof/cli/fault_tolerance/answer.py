@@ -1,9 +1,10 @@
 """Answer whether writes resume under a lasting fault: as text, as JSON and as a picture."""
 
+import shlex
 import traceback
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from raftimpl.node.limits import Timing
@@ -23,10 +24,12 @@ from raftproof.raft.recovery.forecast import (
     Forecast,
     Forecaster,
     OutageCause,
+    UnsafeRunError,
     WriteOutcome,
 )
-from raftproof.raft.rules import describe_variant, variant_named
+from raftproof.raft.rules import describe_variant, variant_named, variant_options
 from raftproof.report.tables import plain_table, table_text
+from raftproof.verdict import BaseResult, Conclusion
 from raftproof.wording import counted, listed, sentence
 from raftproof.wrapping import keep_verdict_on_screen, wrapped
 
@@ -94,41 +97,58 @@ class SettingAnswer(NamedTuple):
 
 
 @dataclass
-class FaultAnswer:
-    """The answer for a scenario. After a `limit` or an `error` of the rules, some settings are missing."""
+class FaultAnswer(BaseResult):
+    """The answer for a scenario. Some settings are missing after a `limit`, an `error` or a safety `violation`."""
 
     scenario: FaultScenario
     variant: str | None
+    is_start_given: bool = False
+    """Whether the user has chosen the leader or the stale logs. Otherwise the question is about any start."""
     settings: list[SettingAnswer] = field(default_factory=list)
     connected_quorum: Sequence[int] | None = None
     possible_leaders: Sequence[int] | None = None
     limit: str | None = None
     error: str | None = None
+    violation: str | None = None
 
     @property
-    def verdict(self) -> str:
+    def conclusion(self) -> Conclusion:
+        claim = "writes continue or resume under the fault"
         forecasts = [setting.forecast for setting in self.settings]
-        if self.error or not all(forecast.recovers for forecast in forecasts):
-            return "violated"
+        if self.error or self.violation or not all(forecast.recovers for forecast in forecasts):
+            return Conclusion(claim, "violated")
+        is_exact = all(forecast.exact_mean for forecast in forecasts)
+        conclusion = Conclusion(claim, "holds" if is_exact else "not violated")
         if self.limit:
-            return "inconclusive"
-        return "holds" if all(forecast.exact_mean for forecast in forecasts) else "not violated"
+            return conclusion.with_open(f"the answer is not complete ({self.limit})")
+        if conditions := list(conditions_of(self._failing_starts, self.scenario)):
+            partial_claim = f"{claim}, if s{self.scenario.leader} leads and no log is stale"
+            conclusion = replace(conclusion, partial_claim=partial_claim)
+            return conclusion.with_open(*(f"writes may not resume if {condition}" for condition in conditions))
+        return conclusion
+
+    @property
+    def _failing_starts(self) -> list[FaultScenario]:
+        """The starts that the question includes, and from which the same fault stops writes."""
+        if self.is_start_given:
+            return []
+        failing = [other.scenario for setting in self.settings for other in setting.alternatives if not other.recovers]
+        return [start for start in dict.fromkeys(failing) if start.fault == self.scenario.fault]
 
 
 def find_answer(
-    scenario: FaultScenario,
-    variant: str | None,
+    answer: FaultAnswer,
     pre_votes: Sequence[bool],
     runs: int | None,
     poll: Callable[[], None],
     announce: Callable[[str], None],
-) -> FaultAnswer:
-    """Predict a scenario for each setting of PreVote.
+) -> None:
+    """Fill in an empty answer: predict its scenario for each setting of PreVote.
 
     `poll` raises UnfinishedError when the time is up. `announce` gets each finished answer before the next one begins.
     """
-    rules = variant_named(variant)
-    answer = FaultAnswer(scenario, variant)
+    scenario = answer.scenario
+    rules = variant_named(answer.variant)
     try:
         for pre_vote in pre_votes:
             if answer.settings:
@@ -139,16 +159,18 @@ def find_answer(
             forecast = forecaster.predict(scenario, runs)
             cause = None if forecast.recovers else forecaster.find_cause(forecast)
             answer.settings.append(SettingAnswer(pre_vote, forecast, cause, forecaster.try_alternatives(forecast)))
+    except UnsafeRunError as violation:
+        conditions = conditions_of([forecaster.latest_scenario or scenario], scenario)
+        answer.violation = ", if ".join([f"{violation} ({SETTING_NAMES[pre_vote]})", *conditions])
     except UnfinishedError as limit:
         answer.limit = str(limit)
     except KeyboardInterrupt:
         answer.limit = "interrupted"
     except Exception as error:
-        if variant is None or isinstance(error, RaftproofError | MemoryError):
+        if answer.variant is None or isinstance(error, RaftproofError | MemoryError):
             raise
         place = traceback.extract_tb(error.__traceback__)[-1]
         answer.error = f"{describe(error)} ({place.filename}:{place.lineno})"
-    return answer
 
 
 # Text
@@ -163,6 +185,10 @@ def answer_text(answer: FaultAnswer, verbose: bool) -> str:
         findings = [*cause_lines(answer), *alternative_lines(answer)]
         limits = [*caveat_lines(answer), *(method_lines(answer) if verbose else [coverage_line(answer)])]
         parts += ["\n".join(wrapped("\n".join(lines))) for lines in (findings, limits)]
+    if answer.violation:
+        options = ["--servers", str(answer.scenario.servers), *variant_options(answer.variant)]
+        command = shlex.join(["raftproof", "check", *options])
+        parts.append(f"To search for a counterexample that you can step through:\n  {command}")
     return keep_verdict_on_screen("\n\n".join(parts))
 
 
@@ -170,9 +196,15 @@ def first_line(answer: FaultAnswer) -> str:
     subject = f" ({describe_variant(answer.variant)})" if answer.variant else ""
     if answer.error:
         return f"VIOLATED{subject}: the rules raised {answer.error}"
+    if answer.violation:
+        return f"VIOLATED{subject}: {answer.violation}."
     clauses = [setting.clause for setting in answer.settings]
     if answer.verdict == "inconclusive":
-        return f"INCONCLUSIVE{subject}: {'; '.join([f'the answer is not complete ({answer.limit})', *clauses])}."
+        conditions = "; ".join(answer.conclusion.open_conditions)
+        if answer.limit:
+            return f"INCONCLUSIVE{subject}: {'; '.join([conditions, *clauses])}."
+        advice = f"To ask only about the start below, add --leader {answer.scenario.leader}."
+        return f"INCONCLUSIVE{subject}: {conditions}. {advice}"
     first, *others = answer.settings
     if others and first.summary == others[0].summary:
         clauses = [f"{first.summary}, with or without PreVote"]
@@ -286,7 +318,8 @@ def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
 def coverage_line(answer: FaultAnswer) -> str:
     is_sampled = any(setting.forecast.exact_mean is None for setting in answer.settings)
     rare_outcomes = ", rare outcomes that sampling misses" if is_sampled else ""
-    return f"Not covered: network and disk delays, learners{rare_outcomes}. For details, add --verbose."
+    excluded = f"safety in other runs, network and disk delays, learners{rare_outcomes}"
+    return f"Not covered: {excluded}. For details, add --verbose."
 
 
 def method_lines(answer: FaultAnswer) -> Iterator[str]:
@@ -312,6 +345,7 @@ def method_lines(answer: FaultAnswer) -> Iterator[str]:
     if scenario.leader in scenario.live:
         yield f"A client writes to s{scenario.leader} just after the fault begins."
     yield f"Times in seconds assume the default election timeout of {TIMEOUT_S:g} s."
+    yield "The runs are checked for two leaders in a term and for conflicting commits, which does not prove safety."
     yield "Messages and disk writes take no time in the model, and all servers are voters."
 
 
@@ -327,15 +361,18 @@ def answer_picture(answer: FaultAnswer) -> str:
         )
         for setting in answer.settings
     ]
+    if answer.violation or answer.error:
+        captions = [(False, "Violated", sentence(answer.violation or "the rules raised an exception"))]
     return topology_picture(answer.scenario, captions)
 
 
 def answer_document(answer: FaultAnswer) -> dict[str, Any]:
     scenario, fault = answer.scenario, answer.scenario.fault
     return {
-        "verdict": answer.verdict,
+        **answer.conclusion.to_dict(),
         "limit": answer.limit,
         "error": answer.error,
+        "violation": answer.violation,
         "mutant": answer.variant,
         "servers": scenario.servers,
         **start_document(scenario),

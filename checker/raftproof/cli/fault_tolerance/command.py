@@ -6,16 +6,15 @@ from typing import Annotated
 from raftimpl.core.raft import Raft
 from raftproof.budget import Budget, SearchLimits
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES
-from raftproof.cli.fault_tolerance.answer import answer_document, answer_picture, answer_text, find_answer
-from raftproof.cli.fault_tolerance.report import document_of, fault_tolerance_text, row_summary, verdict_of
+from raftproof.cli.exits import exit_code
+from raftproof.cli.fault_tolerance.answer import FaultAnswer, answer_document, answer_picture, answer_text, find_answer
+from raftproof.cli.fault_tolerance.report import document_of, fault_tolerance_text, row_summary
 from raftproof.cli.fault_tolerance.scenario import parse_scenario
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import exploration_progress, status_on_stderr
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.raft.fault_tolerance import RUNS, explore_failures, require_time, runs_with_changes
-from raftproof.raft.recovery.forecast import FaultScenario
 from raftproof.raft.rules import variant_name, variant_named
 from raftproof.tasks import tasks_on
 
@@ -85,7 +84,8 @@ def fault_tolerance(
 
     If you give a fault with --cut, --links, --down or --pause, the command runs the Raft implementation and its timers
     under that fault. The answer is usually exact if at most three servers are up. Otherwise, it is estimated from
-    random runs, and the report says so.
+    random runs, and the report says so. Unless you choose a start with --leader or --stale, writes must also resume if
+    another server leads or a log is stale when the fault begins.
 
     If you specify no fault, the command explores all states of a cluster within small bounds. In each state, it stops
     some servers permanently and tests whether the others can still commit a write. The result is a table of how many
@@ -93,9 +93,10 @@ def fault_tolerance(
 
     Exit codes:
       0  writes continue or resume (for the table: every majority can commit, and no minority can)
-      1  writes keep stopping or might never resume (for the table: a majority cannot commit, or a minority can)
+      1  writes keep stopping or might never resume (for the table: a majority cannot commit, or a minority can), or a
+         run violates safety
       2  invalid options
-      3  inconclusive: a limit was reached, or Ctrl-C
+      3  inconclusive: the answer depends on the leader or on stale logs, a limit was reached, or Ctrl-C
 
     Examples:
       raftproof fault-tolerance --down 0
@@ -115,7 +116,8 @@ def fault_tolerance(
     reject_options(f"cannot be combined with {FAULT_OPTIONS}", max_servers=max_servers, changes=changes or None)
     o.require_range("--runs", runs, 1)
     scenario = parse_scenario(servers, join(cut), join(links), join(down), pause, leader, join(stale))
-    return print_answer(scenario, pre_vote, variant, runs, max_seconds, picture, json, verbose)
+    answer = FaultAnswer(scenario, variant, is_start_given=bool(leader or stale))
+    return print_answer(answer, pre_vote, runs, max_seconds, picture, json, verbose)
 
 
 def join(values: list[str] | None) -> str | None:
@@ -130,9 +132,8 @@ def reject_options(reason: str, **options: object) -> None:
 
 
 def print_answer(
-    scenario: FaultScenario,
+    answer: FaultAnswer,
     pre_vote: bool | None,
-    variant: str | None,
     runs: int | None,
     max_seconds: float | None,
     picture: Path | None,
@@ -143,12 +144,12 @@ def print_answer(
     with status_on_stderr("fault-tolerance") as status:
         limits = SearchLimits(max_seconds=max_seconds)
         budget = Budget(limits, lambda progress: status.show(f"running the cluster ({progress.seconds:.0f} s)"))
-        answer = find_answer(scenario, variant, pre_votes, runs, lambda: require_time(budget), status.announce)
+        find_answer(answer, pre_votes, runs, lambda: require_time(budget), status.announce)
     if picture:
         write_file(picture, answer_picture(answer))
     write_document("recovery", answer_document(answer), json)
     print_text(answer_text(answer, verbose), json)
-    return EXIT_CODES[answer.verdict]
+    return exit_code(answer.conclusion)
 
 
 def print_table(
@@ -181,4 +182,4 @@ def print_table(
         )
     write_document("failures", document_of(table, max(sizes), variant), json)
     print_text(fault_tolerance_text(table, sizes, variant, verbose), json)
-    return EXIT_CODES[verdict_of(table)]
+    return exit_code(table.conclusion)

@@ -1,7 +1,8 @@
 """The text and JSON reports of `raftproof fault-tolerance`, which compare the results with the specification."""
 
+import shlex
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
@@ -10,24 +11,17 @@ from raftproof.raft.fault_tolerance import Cell, CellExample, FailureRow, Failur
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.availability import FAILED, MORE_TERMS, more_terms
-from raftproof.raft.rules import describe_variant
+from raftproof.raft.rules import describe_variant, variant_options
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.behaviour import Behaviour
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import step_lines
 from raftproof.report.tables import number_column, plain_table, table_text
-from raftproof.verdict import Verdict
 from raftproof.wording import counted, listed, sentence
 from raftproof.wrapping import keep_verdict_on_screen, wrapped
-from raftspec.quorum import fault_tolerance
 
 LABELS = RaftLabels()
-
-MAJORITY_RULE = "any majority can commit a new write"
-"""The expectation if the members change."""
-
-FIXED_MEMBERS_RULE = "2k+1 servers survive k failures, and 2k servers survive k-1"
 
 QUESTION = "Can the surviving servers commit a new write?"
 
@@ -53,35 +47,6 @@ METHOD_WITH_CHANGES = (
 )
 
 
-def is_expected(row: FailureRow, cell: Cell) -> bool:
-    """Return whether the survivors should commit a new write. If members change, a majority is always left."""
-    return row.bounds.changes > 0 or cell.failures <= fault_tolerance(row.bounds.servers)
-
-
-class WrongCell(NamedTuple):
-    """A cell that contradicts the specification, and a situation that shows it."""
-
-    row: FailureRow
-    cell: Cell
-    example: CellExample
-
-
-def wrong_cells(table: FailureTable) -> list[WrongCell]:
-    wrong = []
-    for row in table.rows:
-        for cell in row.cells:
-            example = cell.impossible_example if is_expected(row, cell) else cell.possible_example
-            if example:
-                wrong.append(WrongCell(row, cell, example))
-    return wrong
-
-
-def verdict_of(table: FailureTable) -> Verdict:
-    if wrong_cells(table):
-        return "violated"
-    return "inconclusive" if table.limit else "holds"
-
-
 # Text
 
 
@@ -90,8 +55,11 @@ def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str
     lines = [*wrapped(headline(table, variant)), "", QUESTION, answers_table(table, sizes)]
     if table.rows:
         lines += ["", *(detail_lines(table) if verbose else coverage_lines(table))]
-    for row, cell, example in wrong_cells(table):
+    for row, cell, example in table.wrong_cells:
         lines += ["", *example_lines(row, cell, example)]
+    if unsafe := table.unsafe_row:
+        command = f"raftproof check {unsafe.bounds.as_options()} {shlex.join(variant_options(variant))}"
+        lines += ["", f"To see the violation of {unsafe.violated}:", f"  {command}"]
     lines += ["", *wrapped("For other sizes, or for availability zones, use `raftproof prove quorum`.")]
     return keep_verdict_on_screen("\n".join(lines))
 
@@ -109,8 +77,8 @@ def coverage_lines(table: FailureTable) -> Iterator[str]:
         excluded = "failures of a majority"
     terms = counted(more_terms(first), "new term")
     yield from wrapped(
-        f"Not covered: restarts, {excluded}, how long a recovery takes, and recoveries that need "
-        f"more than {terms}. For details, add --verbose."
+        f"Not covered: safety in larger runs, restarts, {excluded}, how long a recovery takes, and recoveries that "
+        f"need more than {terms}. For details, add --verbose."
     )
 
 
@@ -165,19 +133,21 @@ def statistics_table(table: FailureTable) -> str:
 
 def headline(table: FailureTable, variant: str | None) -> str:
     subject = f" ({describe_variant(variant)})" if variant else ""
-    if wrong := wrong_cells(table):
+    if wrong := table.wrong_cells:
         return f"VIOLATED{subject}: {'; '.join(describe_cell(row, cell) for row, cell, _ in wrong)}."
-    if table.limit:
-        return f"INCONCLUSIVE{subject}: the table is not complete ({table.limit})."
-    rule = MAJORITY_RULE if table.rows[0].bounds.changes else FIXED_MEMBERS_RULE
+    if unsafe := table.unsafe_row:
+        return f"VIOLATED{subject}: {unsafe.violated}, in a cluster of {counted(unsafe.bounds.servers, 'server')}."
+    conclusion = table.conclusion
+    if not conclusion.is_positive:
+        return f"INCONCLUSIVE{subject}: {'; '.join(conclusion.open_conditions)}."
     sizes = listed([str(row.bounds.servers) for row in table.rows])
-    return f"HOLDS{subject}: {rule}.\nCluster sizes checked: {sizes}."
+    return f"HOLDS{subject}: {conclusion.claim}.\nCluster sizes checked: {sizes}."
 
 
 def describe_cell(row: FailureRow, cell: Cell) -> str:
     """Return a clause that says how a cell contradicts the specification."""
     situation = f"with {cell.failures} of {counted(row.bounds.servers, 'server')} down"
-    if not is_expected(row, cell):
+    if not row.should_survive(cell):
         return f"{situation}, the cluster can commit a write without a majority"
     return f"{situation}, the cluster {'may be unable to' if cell.possible else 'cannot'} commit a write"
 
@@ -215,7 +185,7 @@ def survivors(example: CellExample) -> list[str]:
 
 def document_of(table: FailureTable, max_servers: int, mutant: str | None) -> dict[str, Any]:
     return {
-        "verdict": verdict_of(table),
+        **table.conclusion.to_dict(),
         "limit": table.limit,
         "mutant": mutant,
         "max_servers": max_servers,
@@ -225,6 +195,7 @@ def document_of(table: FailureTable, max_servers: int, mutant: str | None) -> di
             {
                 "bounds": row.bounds.to_dict(),
                 "survives": row.survives,
+                "violated": row.violated,
                 "states": row.states,
                 "vectors": row.vectors,
                 "hopeless": row.hopeless,
@@ -240,7 +211,7 @@ def cell_document(row: FailureRow, cell: Cell) -> dict[str, Any]:
     return {
         "failures": cell.failures,
         "answer": cell.answer,
-        "expected": "yes" if is_expected(row, cell) else "no",
+        "expected": "yes" if row.should_survive(cell) else "no",
         **vars(cell),
         "possible_example": cell.possible_example and example_document(cell.possible_example),
         "impossible_example": cell.impossible_example and example_document(cell.impossible_example),

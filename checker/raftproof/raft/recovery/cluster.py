@@ -106,6 +106,9 @@ class ModelDriver:
             if repr(getattr(self.rules, name)) != value:
                 raise ModelError(f"the timers changed self.{name}: keep such state in a subclass of TimerState")
 
+    def observe(self, before: Servers, after: Servers) -> None:
+        """Called with the cluster before and after each tick, and each trial write. A subclass may check safety."""
+
     def _step(self, state: core.ServerState, input: core.Input) -> Reaction:
         after, outputs = self.raft.step(state, input)
         sends = (output for output in outputs if isinstance(output, core.Send))
@@ -205,6 +208,7 @@ class TimedCluster:
                         (waiting if message[0] in delayed else queue).append(message)
             else:
                 raise EndlessExchangeError("the servers keep answering each other forever")
+            self.driver.observe(state.servers, tuple(servers))
             phase = (state.phase + 1) % self._period
             yield probability, TimedState(tuple(servers), tuple(timers), tuple(waiting), phase)
 
@@ -232,13 +236,17 @@ class TimedCluster:
         """
         if servers not in self._is_available:
             leaders = [servers[server] for server in self.live if leads(servers[server])]
-            self._is_available[servers] = any(
-                count_writes(leader, leader.commit_index) and self._commits_probe(list(servers), leader.id)
+            # All leaders are tried, so that the driver sees it if a deposed leader can still commit.
+            writers = [
+                leader
                 for leader in leaders
-            )
+                if count_writes(leader, leader.commit_index) and self._commits_probe(servers, leader.id)
+            ]
+            self._is_available[servers] = bool(writers)
         return self._is_available[servers]
 
-    def _commits_probe(self, servers: list[core.ServerState], leader: int) -> bool:
+    def _commits_probe(self, start: Servers, leader: int) -> bool:
+        servers = list(start)
         last_index = servers[leader].log.last_index
         inputs: list[core.Input] = [core.ClientRequest(PROBE), *[core.HeartbeatTimeout()] * PROBE_HEARTBEATS]
         for first in inputs:
@@ -247,6 +255,7 @@ class TimedCluster:
                 server, input = queue.popleft()
                 servers[server], _, messages, _ = self.driver.step(servers[server], input)
                 if servers[leader].commit_index > last_index:
+                    self.driver.observe(start, tuple(servers))
                     return True
                 queue += [message for message in messages if (server, message[0]) in self._links]
                 if not queue:

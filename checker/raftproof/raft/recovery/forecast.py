@@ -5,7 +5,7 @@ All times are in election timeouts. The seeds are fixed and work is counted in e
 
 import math
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from random import Random
 from statistics import fmean, stdev
 from typing import Literal, NamedTuple
@@ -35,6 +35,7 @@ from raftproof.raft.recovery.cluster import (
 from raftproof.raft.recovery.faults import LastingFault
 from raftproof.raft.recovery.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
 from raftproof.raft.recovery.survey import HORIZON_IN_LIMITS
+from raftspec.properties import ELECTION_SAFETY, STATE_MACHINE_SAFETY
 
 HORIZON_TIMEOUTS = 100
 """A run that has not recovered by then is given up."""
@@ -157,16 +158,40 @@ class Forecast(NamedTuple):
         return max(leaders, key=lambda leader: leader.commit_index)
 
 
+class UnsafeRunError(Exception):
+    """A run violates a safety property, so it does not matter whether its writes resume."""
+
+
+def require_safety(servers: Iterable[core.ServerState]) -> None:
+    """Raise UnsafeRunError if these states of one run have two leaders of a term, or conflicting committed entries."""
+    leaders: dict[int, int] = {}
+    committed: dict[int, tuple[int, core.Entry]] = {}
+    for server in servers:
+        if leads(server) and (other := leaders.setdefault(server.current_term, server.id)) != server.id:
+            raise UnsafeRunError(f"{ELECTION_SAFETY.name}: s{other} and s{server.id} lead the same term")
+        for index, entry in enumerate(server.log.entries, server.log.first_index):
+            if index > server.commit_index:
+                break
+            other, expected = committed.setdefault(index, (server.id, entry))
+            if entry != expected:
+                who = f"s{other} has" if other == server.id else f"s{other} and s{server.id} have"
+                raise UnsafeRunError(f"{STATE_MACHINE_SAFETY.name}: {who} committed different entries at index {index}")
+
+
 class ForecastDriver(ModelDriver):
     """Avoids rounding errors that are harmless for a bound, but add up to a whole period if servers pause.
 
-    The driver also counts its events, and regularly calls `poll`, which may raise to end the work.
+    The driver also checks safety, counts its events, and regularly calls `poll`, which may raise to end the work.
     """
 
     def __init__(self, raft: Raft, poll: Callable[[], None]) -> None:
         super().__init__(raft)
         self.events = 0
         self.poll = poll
+
+    def observe(self, before: Servers, after: Servers) -> None:
+        if after != before:
+            require_safety((*before, *after))
 
     def run_timers(
         self, state: core.ServerState, timers: TimerState, event: TimedEvent, draw: float, writes: int = 1
@@ -194,13 +219,18 @@ class ForecastDriver(ModelDriver):
 
 
 class Forecaster:
-    """Predicts scenarios for one cluster size and one setting of PreVote. Errors of the rules propagate."""
+    """Predicts scenarios for one cluster size and one setting of PreVote.
+
+    Errors of the rules propagate, and so does UnsafeRunError.
+    """
 
     def __init__(
         self, rules: type[Raft], servers: int, pre_vote: bool, poll: Callable[[], None] = lambda: None
     ) -> None:
         self._raft = rules(servers, Limits().append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
         self._driver = ForecastDriver(self._raft, poll)
+        self.latest_scenario: FaultScenario | None = None
+        """The scenario that ran last, which is the one to blame for an error."""
 
     def predict(self, scenario: FaultScenario, runs: int | None = None) -> Forecast:
         """Sample a scenario, and also solve its chain if few enough servers are up."""
@@ -278,6 +308,7 @@ class Forecaster:
 
     def _start(self, scenario: FaultScenario) -> Servers:
         """Elect the leader, and give it a write that reaches all servers except the stale ones."""
+        self.latest_scenario = scenario
         servers = [self._raft.start(server) for server in range(scenario.servers)]
 
         def give_leader(first: core.Input, unreachable: Collection[int] = ()) -> None:
