@@ -6,7 +6,7 @@ specification. A harmless mutant is explored once, for all properties.
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from raftproof.budget import INTERRUPTED
@@ -18,7 +18,8 @@ from raftproof.raft.properties.refinement import NAME, violated_action
 from raftproof.raft.rules import split_name, variant_named
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.wording import listed, listed_briefly
 
 
 class CheckedMutant(NamedTuple):
@@ -51,11 +52,22 @@ class CheckedMutant(NamedTuple):
         return not self.is_inconclusive and not self.is_as_expected
 
 
-def verdict_of_mutants(checked: Sequence[CheckedMutant], unchecked: Sequence[str]) -> Verdict:
-    """Return the verdict on the statement "every mutant behaves as it declares"."""
-    if any(each.is_wrong for each in checked):
-        return "violated"
-    return "inconclusive" if unchecked or any(each.is_inconclusive for each in checked) else "holds"
+@dataclass(frozen=True)
+class MutantsResult(BaseResult):
+    """The mutants that were checked, and the names of those that Ctrl-C has left unchecked."""
+
+    checked: Sequence[CheckedMutant]
+    unchecked: Sequence[str] = ()
+
+    @property
+    def conclusion(self) -> Conclusion:
+        outcome: Verdict = "violated" if any(row.is_wrong for row in self.checked) else "holds"
+        conditions = []
+        if inconclusive := [row.mutant.name for row in self.checked if row.is_inconclusive]:
+            conditions.append(f"the search for {listed(inconclusive)} reached a limit")
+        if self.unchecked:
+            conditions.append(f"interrupted before checking {listed_briefly(self.unchecked)}")
+        return Conclusion("every mutant behaves as it declares", outcome, tuple(conditions))
 
 
 class MutantTask(NamedTuple):
@@ -108,10 +120,11 @@ def require_finished(result: Result) -> Result:
 
 def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
-    properties = (property_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
-    system = raft_system(mutant.bounds, mutant.variant)
+    bounds, rules = mutant.bounds, mutant.variant
+    properties = (property_named(only, bounds, rules),) if only else raft_properties(bounds, rules)
+    system = raft_system(bounds, rules)
     mode = deciding_mode(system, properties)  # most explorations end in a violation, which abstraction cannot confirm
-    return check(system, properties, mode=mode, workers=workers, bounds=mutant.bounds.to_dict())
+    return check(system, properties, mode=mode, workers=workers, bounds=bounds.to_dict())
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

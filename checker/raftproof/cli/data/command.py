@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS, VIOLATED
+from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve import SERVER
 from raftproof.files import require_writable
@@ -32,8 +32,9 @@ def inspect(
 
     Exit codes:
       0  all directories are intact
-      1  a directory is damaged
+      1  a directory is damaged, or its state has diverged from the majority's
       2  a directory is in use, is not a data directory, or cannot be read
+      3  inconclusive: no file is damaged, but the directories contradict each other
 
     Examples:
       raftproof data inspect s0.raftproof
@@ -42,7 +43,7 @@ def inspect(
     require_writable(json)
     with o.importing_server():
         from raftimpl.node.storage.inspection import inspected
-        from raftproof.cli.data.report import inspection_document, inspection_text, report_of
+        from raftproof.cli.data.report import InspectionResult, inspection_document, inspection_text, report_of
 
     reports = []
     for directory in directories:
@@ -50,7 +51,7 @@ def inspect(
             reports.append(report_of(found))
     write_document("data", inspection_document(reports), json)
     print_text(inspection_text(reports, verbose), json)
-    return VIOLATED if any(report.damage for report in reports) else SUCCESS
+    return exit_code(InspectionResult(reports).conclusion)
 
 
 def salvage(

@@ -1,6 +1,7 @@
 """The reports of `raftproof data inspect` and `raftproof data salvage`."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ from raftimpl.core.types import MalformedInputError
 from raftimpl.node.salvage import MACHINE_ADVICE, salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.store.machine import StoreMachine
+from raftproof.verdict import BaseResult, Conclusion
 from raftproof.wording import counted
 from raftproof.wrapping import wrapped
 
@@ -52,6 +54,34 @@ class DirectoryReport(msgspec.Struct, frozen=True):
     is_complete: bool
     may_have_replaced_entries: bool
     store: StoreReport | None
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether a file is damaged, or the files are readable but contain a state that the majority has outvoted."""
+        return bool(self.damage) or self.is_diverged
+
+
+@dataclass(frozen=True)
+class InspectionResult(BaseResult):
+    """The directories that `data inspect` has read."""
+
+    reports: Sequence[DirectoryReport]
+
+    @property
+    def conclusion(self) -> Conclusion:
+        conclusion = Conclusion("all directories are intact", "holds")
+        if any(report.is_damaged for report in self.reports):
+            return replace(conclusion, outcome="violated")
+        if missing := missing_entries(self.reports):
+            return conclusion.with_open(f"the most up-to-date log is missing the committed {missing}")
+        return conclusion
+
+
+def missing_entries(reports: Sequence[DirectoryReport]) -> str:
+    """Return the committed entries that even the most up-to-date log lacks, or "" if there are none."""
+    best = best_of(reports)
+    committed = max(report.commit_index or 0 for report in reports)
+    return entries(best.last_index + 1, committed) if best and committed > best.last_index else ""
 
 
 def report_of(found: Inspection) -> DirectoryReport:
@@ -104,7 +134,8 @@ def best_of(reports: Sequence[DirectoryReport]) -> DirectoryReport | None:
 
 def inspection_document(reports: Sequence[DirectoryReport]) -> dict[str, Any]:
     best = best_of(reports)
-    return {"directories": msgspec.to_builtins(reports), "best": best.path if best else None}
+    conclusion = InspectionResult(reports).conclusion
+    return {**conclusion.to_dict(), "directories": msgspec.to_builtins(reports), "best": best.path if best else None}
 
 
 def salvage_document(report: DirectoryReport, target: Path) -> dict[str, Any]:
@@ -119,7 +150,7 @@ def inspection_text(reports: Sequence[DirectoryReport], verbose: bool) -> str:
     if brief:
         lines = [f"{report.path}: intact, {readable_text(report)}" for report in brief]
         paragraphs.append("\n".join([*lines, "For details, add --verbose."]))
-    return "\n\n".join(filter(None, [*paragraphs, "\n".join(conclusion(reports))]))
+    return "\n\n".join(filter(None, [*paragraphs, "\n".join(verdict_lines(reports))]))
 
 
 def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
@@ -135,20 +166,22 @@ def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
     return "\n".join(lines)
 
 
-def conclusion(reports: Sequence[DirectoryReport]) -> list[str]:
+def verdict_lines(reports: Sequence[DirectoryReport]) -> list[str]:
     """Return the verdict and the next steps. Lines with a path are not wrapped, because users copy the path."""
     best = best_of(reports)
-    damaged = sum(bool(report.damage) for report in reports)
+    conclusion = InspectionResult(reports).conclusion
+    damaged = sum(report.is_damaged for report in reports)
     lines = []
     if damaged:
         lines.append(f"DAMAGED: {damaged} of {counted(len(reports), 'directory', 'directories')}.")
+    elif conclusion.open_conditions:
+        lines += wrapped(f"INCONCLUSIVE: no file is damaged, but {'; '.join(conclusion.open_conditions)}.")
     elif len(reports) > 1:
         lines.append(f"INTACT: all {len(reports)} directories.")
     if best and len(reports) > 1:
         lines.append(f"The most up-to-date log is in {best.path}.")
-        committed = max(report.commit_index or 0 for report in reports)
-        if committed > best.last_index:
-            lines += wrapped(f"Even that log is missing the committed {entries(best.last_index + 1, committed)}.")
+        if damaged and (missing := missing_entries(reports)):
+            lines += wrapped(f"Even that log is missing the committed {missing}.")
     elif not best and any(report.last_index for report in reports):
         lines += wrapped("The directories belong to different clusters, so their logs cannot be compared.")
     if damaged:
@@ -180,7 +213,7 @@ def directory_text(report: DirectoryReport, verbose: bool) -> str:
     if report.damage:
         rows += [("lost", loss) for loss in losses(report)]
     rows += [("warning", warning) for warning in warnings_about(report)]
-    lines = [f"{report.path}: {'DAMAGED' if report.damage else 'intact'}"]
+    lines = [f"{report.path}: {'DAMAGED' if report.is_damaged else 'intact'}"]
     for label, text in rows:
         indented_label = f"  {label:<9} "
         # A description of damage contains the path of a file.

@@ -9,12 +9,12 @@ import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.check.report import recorded_and_saved
-from raftproof.cli.exits import EXIT_CODES, SUCCESS
+from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_text, result_summary
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.files import require_directory, require_writable
-from raftproof.raft.mutant_checks import CheckedMutant, check_mutants, mutant_of_variant, verdict_of_mutants
+from raftproof.raft.mutant_checks import CheckedMutant, MutantsResult, check_mutants, mutant_of_variant
 from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftproof.raft.rules import code_of, variant_name
 from raftproof.tasks import Tasks, tasks_on
@@ -78,9 +78,10 @@ def mutants(
             saved = recorded_and_saved(row.result.counterexample, row.mutant.bounds, row.mutant.name, save)
             counterexample = saved.document
         documents.append(mutant_document(row, counterexample))
-    write_document("mutants", {"rows": documents, "unchecked": unchecked}, json)
+    conclusion = MutantsResult(rows, unchecked).conclusion
+    write_document("mutants", {**conclusion.to_dict(), "rows": documents, "unchecked": unchecked}, json)
     print_text(mutants_text(rows, unchecked, verbose), json)
-    return EXIT_CODES[verdict_of_mutants(rows, unchecked)]
+    return exit_code(conclusion)
 
 
 def check_with_progress(chosen: Sequence[Mutant], tasks: Tasks) -> list[CheckedMutant]:

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.mutant_checks import CheckedMutant, verdict_of_mutants
+from raftproof.raft.mutant_checks import CheckedMutant, MutantsResult
 from raftproof.raft.mutants import Mutant
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.document import result_document
 from raftproof.report.steps_text import counterexample_text
-from raftproof.wording import counted, listed, listed_briefly
+from raftproof.wording import counted, listed
 from raftproof.wrapping import wrapped
 
 MAX_DETAILED_MUTANTS = 2
@@ -81,14 +81,11 @@ def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbos
 
 
 def verdict_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
-    verdict = verdict_of_mutants(rows, unchecked)
+    conclusion = MutantsResult(rows, unchecked).conclusion
     clauses = []
     if wrong := [row.mutant.name for row in rows if row.is_wrong]:
         clauses.append(f"{listed(wrong)} did not behave as expected")
-    if inconclusive := [row.mutant.name for row in rows if row.is_inconclusive]:
-        clauses.append(f"the search for {listed(inconclusive)} reached a limit")
-    if unchecked:
-        clauses.append(f"interrupted before checking {listed_briefly(unchecked)}")
+    clauses += conclusion.open_conditions
     expected = [row.mutant for row in rows if row.is_as_expected]
     bugs = sum(mutant.violates is not None for mutant in expected)
     successes = []
@@ -98,7 +95,7 @@ def verdict_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str
         successes.append(f"accepted {counted(len(expected) - bugs, 'harmless change')}")
     if successes:
         clauses.append(f"the checker {listed(successes)}, as expected")
-    return f"{verdict.upper()}: {'; '.join(clauses)}."
+    return f"{conclusion.verdict.upper()}: {'; '.join(clauses)}."
 
 
 def mutant_document(row: CheckedMutant, counterexample: dict[str, Any] | None) -> dict[str, Any]:

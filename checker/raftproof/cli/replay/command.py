@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.exits import exit_code
 from raftproof.cli.replay.report import replay_report
 
 FILE = typer.Argument(metavar="FILE", help="A JSON file that `check`, `simulate` or `mutants` wrote with --save.")
@@ -29,6 +29,6 @@ def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
       raftproof replay found/count-old-votes-election-safety.json
       raftproof replay found/my-rules-myraft-election-safety.json --rules my_rules:MyRaft
     """
-    verdict, text = replay_report(file, rules)
+    conclusion, text = replay_report(file, rules)
     typer.echo(text)
-    return EXIT_CODES[verdict]
+    return exit_code(conclusion)
