@@ -124,6 +124,11 @@ PERSIST_FIRST = RaftProperty(
 DISK_HOLDS_DURABLE_STATE = RaftProperty(
     "Disk Holds Durable State", "After every step, the server's term, vote and log are on disk.", "Figure 2, State"
 )
+DERIVED_STATE_FOLLOWS_THE_LOG = RaftProperty(
+    "Derived State Follows the Log",
+    "What a server derives from its log, such as its configuration, equals what it would derive after a restart.",
+    "thesis 4.1",
+)
 REFINES_THE_SPECIFICATION = RaftProperty(
     "Refines the Specification", "Every step is a sequence of actions of the specification, raftspec.raft."
 )

@@ -12,7 +12,7 @@ from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli import options as o
 from raftproof.cli.check.levels import LevelResult
 from raftproof.cli.check.levels_report import level_words
-from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
+from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.engine import PropertyResult
@@ -23,7 +23,7 @@ from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.rules import needs_full_audit, variant_named
-from raftproof.raft.terms import by_terms
+from raftproof.raft.terms import relaxation
 from raftproof.report.coverage import features_outside
 from raftproof.tasks import tasks_on
 from raftproof.wrapping import abridged, wrapped
@@ -113,7 +113,7 @@ def check_cluster() -> Section:
     lines = []
     for bounds in CLUSTERS:
         system = replace(raft_system(bounds), audit=needs_full_audit(None))
-        result = run_check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
+        result = run_check(system, raft_properties(bounds), relaxed=relaxation(system, bounds))
         text = f"{level_words(LevelResult(bounds, result))} ({result.states:,} states)"
         lines += wrapped(text, f"{INDENT}{result.verdict.upper()}: ")
         if result.verdict != "holds":
@@ -123,7 +123,7 @@ def check_cluster() -> Section:
     others = [name for name in invariants if name not in {*vacuous, *PAPER_PROPERTIES}]
     lines += verdict_lines(result.properties, [[*PAPER_PROPERTIES, *others]])
     lines += abridged(["liveness", *features_outside(bounds)], f"{INDENT}Not covered: ", ".")
-    return Section(lines, EXIT_CODES[result.verdict])
+    return Section(lines, exit_code(result.conclusion))
 
 
 def prove_theorems() -> Section:
@@ -149,8 +149,8 @@ def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Seque
 def judge_faulty_raft() -> Section:
     judgement = judge_adapter(ReferenceAdapter(variant_named(FAULTY_RAFT)), only=["scripts"], servers=5, fail_fast=True)
     if judgement.violation is None:
-        exit_code = INCONCLUSIVE if judgement.verdict == "inconclusive" else VIOLATED
-        return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), exit_code)
+        code = INCONCLUSIVE if judgement.verdict == "inconclusive" else VIOLATED
+        return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), code)
     found = judgement.findings[0].main
     lines = wrapped("REJECT, as expected: it loses a committed entry, as in the paper's Figure 8", INDENT)
     for request, deviation in found.causes:

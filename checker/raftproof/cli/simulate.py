@@ -14,7 +14,7 @@ from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.models import model_report
 from raftproof.cli.check.report import ReportOptions, result_report
-from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
 from raftproof.errors import UsageError
@@ -98,7 +98,7 @@ def simulate(
         loaded = load_model(model, settings or ())
         walked = simulate_model(loaded, only, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
         print_report(model_report(loaded, walked, save, verbose), json)
-        return EXIT_CODES[walked.verdict]
+        return exit_code(walked.conclusion)
     if settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
     variant = variant_name(mutant, rules)
@@ -118,7 +118,7 @@ def simulate(
     if recorder and trace:
         write_file(trace, json_lines(recorder.lines))
     print_report(result_report(result, bounds, ReportOptions(variant, save, verbose)), json)
-    return EXIT_CODES[result.verdict]
+    return exit_code(result.conclusion)
 
 
 def simulate_model(model: ModelFile, only: list[str] | None, **walks: Any) -> engine.Simulation:

@@ -11,7 +11,7 @@ import os
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
@@ -19,8 +19,8 @@ import msgspec
 import numpy as np
 
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
-from raftproof.engine.checking import NO_TRANSITION, verdict_of
-from raftproof.engine.result import Counterexample, PropertyResult, Result
+from raftproof.engine.checking import NO_TRANSITION
+from raftproof.engine.result import Counterexample, Narrowing, PropertyResult, Result
 from raftproof.files import MIB
 from raftproof.tasks import Tasks, WorkerLostError
 
@@ -137,6 +137,8 @@ class SavedResult(Result):
 
     counterexample: None
     deviation: None = None
+    # Without a default, an older file counts as missing. It would not say whether its case was narrowed.
+    narrowings: tuple[Narrowing, ...] = field(kw_only=True)
 
 
 class CaseSplit:
@@ -272,7 +274,7 @@ def outcome_text(result: Result | None) -> str:
     elif lacks_memory(result):
         ending = "too large"
     else:
-        ending = str(result.limit or "complete")
+        ending = str(result.limit or ("complete only within smaller bounds" if result.narrowings else "complete"))
     return f"{ending}, {result.states:,} states, {result.seconds:.0f} s, {result.peak_memory // MIB:,} MiB"
 
 
@@ -289,19 +291,17 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
     for result in (*results, main):
         by_name.update({checked.name: checked for checked in result.properties})
     properties = tuple(combined_property(checked, results, complete) for checked in by_name.values())
-    verdict = verdict_of(found, complete, properties)
+    is_vacuous = complete and all(result.is_vacuous for result in results)
     limit = None
     warning = None
     if not complete and not found:
         limits = [result.limit for result in results if result.limit]
         limit = limits[0] if limits and stop != INTERRUPTED else stop
         warning = f"{completed} of {len(cases)} {noun} are complete"
-    elif complete and all(result.is_inert for result in results):
-        verdict = "vacuous"
+    elif is_vacuous:
         warning = NO_TRANSITION
     return replace(
         main,
-        verdict=verdict,
         mode=" and ".join(sorted({result.mode for result in results})),
         has_tour=any(result.has_tour for result in results),
         complete=complete,
@@ -316,10 +316,12 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         peak_memory=max(result.peak_memory for result in results),
         properties=properties,
         warning=warning,
-        is_inert=complete and all(result.is_inert for result in results),
+        is_vacuous=is_vacuous,
         cases=len(cases),
         by_rounds=all(result.by_rounds for result in results),
         clock_failure=next((result.clock_failure for result in results if result.clock_failure), None),
+        sampled_runs=sum(result.sampled_runs for result in results),
+        narrowings=tuple(narrowing for result in results for narrowing in result.narrowings),
         counts=dict(sum((Counter(result.counts) for result in results), Counter[str]())),
         all_states=None,
         stuck=None,
@@ -336,13 +338,11 @@ def precedence(result: Result) -> tuple[float, ...]:
 
 def combined_property(checked: PropertyResult, results: Sequence[Result], complete: bool) -> PropertyResult:
     """Combine the results of a property: `always` must hold in every case, `sometimes` in any."""
-    depths: list[int] = []
-    for result in results:
-        same = [each for each in result.properties if each.name == checked.name]
-        depths += [each.witness_depth for each in same if each.witness_depth is not None]
-    if depths:
+    parts = [part for result in results for part in result.properties if part.name == checked.name]
+    if depths := [part.witness_depth for part in parts if part.witness_depth is not None]:
         return replace(checked, verdict="holds", witness_depth=min(depths))
-    is_decided = complete or checked.verdict in ("violated", "deviates")
+    is_decided_everywhere = complete and all(part.verdict != "inconclusive" for part in parts)
+    is_decided = is_decided_everywhere or checked.verdict in ("violated", "deviates")
     return checked if is_decided else replace(checked, verdict="inconclusive")
 
 

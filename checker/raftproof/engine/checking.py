@@ -26,16 +26,15 @@ from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.counterexamples import counterexample, explained
 from raftproof.engine.liveness import Behaviours, EventGraph
-from raftproof.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
+from raftproof.engine.modes import ENGINES, MODES, Mode, Relaxation, SearchAttempt, attempts_for
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
-from raftproof.engine.result import Counterexample, Covered, PropertyResult, Result, Unused
+from raftproof.engine.result import Covered, Narrowing, Result, Unused, may_be_unreachable
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour, TourSearch
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.model.actions import fairness_text, state_constraint_name, variables_of
-from raftproof.verdict import Verdict
 
 NO_TRANSITION = (
     "the model has no transition: no input or message changes its initial state; does `step` return its Step?"
@@ -134,8 +133,7 @@ def run_check(
     fingerprints: bool = False,
     measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
     tour: Tour | None = None,
-    relaxed: System | None = None,
-    falls_back: bool = True,
+    relaxed: Relaxation | None = None,
     **limits: Any,
 ) -> Result:
     """Implement `check`, with further parameters that are not public because some can make a verdict unsound.
@@ -143,9 +141,8 @@ def run_check(
     - `fingerprints`: compute `Result.fingerprints`.
     - `measure_coverage` receives the explored steps as (pid, state, input), and returns `Result.covered`.
     - `tour`: explore only this behaviour, and each single step that leaves it.
-    - `relaxed` is a system with a clock, which abstraction mode explores first. The caller guarantees that it violates
-      a property whenever `system` does. A counterexample is still a behaviour of `system`.
-    - `falls_back`: explore again in another way if the first search gives up, instead of returning "inconclusive".
+    - `relaxed` has a larger system with a clock, which abstraction mode explores first. If that search gives up, only
+      `system` is explored, and the result records the difference as a `Narrowing`.
     - `limits` are the fields of `SearchLimits`.
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
@@ -159,8 +156,10 @@ def run_check(
         [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options, relaxed)
     )
     with without_garbage_collection():
-        engine, result = _decide(attempts if falls_back else attempts[:1], properties, tour, bounds or {})
+        engine, result = _decide(attempts, properties, tour, bounds or {})
 
+    if relaxed and relaxed.narrowing and result.clock_failure and not (result.by_rounds or result.counterexample):
+        result = _narrowed(result, relaxed.narrowing(result.clock_failure))
     if measure_coverage and result.complete:
         result = replace(result, covered=measure_coverage(_explored_steps(engine)))
     if fingerprints and result.complete:
@@ -185,6 +184,7 @@ def _decide(
     engine = new_engine(attempt)
     _run(engine, first_variables)
     clock_failure = engine.inconclusive_reason if attempt.uses_clock else None
+    has_proved_invariants = attempt.uses_clock and _lacks_only_witness(engine)
     while fallbacks and engine.inconclusive_reason and not engine.limit:
         attempt = fallbacks.pop(0)
         spent = engine.budget
@@ -197,7 +197,21 @@ def _decide(
         engine.budget.continue_from(spent)
         _run(engine, first_variables)
     result = _result(engine, attempt.mode, bounds)
-    return engine, replace(result, by_rounds=attempt.uses_clock, clock_failure=clock_failure)
+    return engine, replace(result, by_rounds=attempt.uses_clock or has_proved_invariants, clock_failure=clock_failure)
+
+
+def _lacks_only_witness(engine: Engine) -> bool:
+    """Return whether a search has given up after it had shown that every invariant holds."""
+    return any(engine.inconclusive_reason == may_be_unreachable(checked.name) for checked in engine.monitor.properties)
+
+
+def _narrowed(result: Result, narrowing: Narrowing) -> Result:
+    """Return the result of a search within smaller bounds, which decides only the properties that have a witness."""
+    properties = tuple(
+        checked if checked.witness_depth is not None else replace(checked, verdict="inconclusive")
+        for checked in result.properties
+    )
+    return replace(result, properties=properties, narrowings=(narrowing,))
 
 
 def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
@@ -272,8 +286,8 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
         with suppress(LimitError):
             verify_calls()
         raise
-    if engine.limit or engine.inconclusive_reason:  # no verdict rests on this search
-        return
+    if engine.limit or (engine.inconclusive_reason and not _lacks_only_witness(engine)):
+        return  # no verdict rests on this search
     verify_calls()
     # A wrong `permute` can only hide states: a counterexample is real in any case.
     if engine.uses_symmetry and semantics.system.audit and engine.visited_all and not engine.counterexample:
@@ -320,7 +334,6 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
     vacuity = _vacuity(engine, is_inert) if complete and not found else None
     cut_off = _count_cut_off(engine) if complete else None
     return Result(
-        verdict="vacuous" if vacuity else verdict_of(found, complete, properties),
         mode=mode,
         complete=complete,
         limit=engine.limit,
@@ -340,7 +353,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         bounds=bounds,
         stuck=_count_stuck(engine, cut_off) if complete else None,
         warning=vacuity or engine.warning,
-        is_inert=is_inert,
+        is_vacuous=vacuity is not None,
         has_tour=isinstance(engine, TourSearch),
         fairness=fairness_text(system),
         state_constraint=state_constraint_name(system),
@@ -380,17 +393,6 @@ def _count_stuck(engine: Engine, cut_off: int | None) -> int | None:
         return engine.stuck
     has_ghost = engine.semantics.system.constraint is not None  # then one value may be part of several states
     return None if has_ghost else engine.stuck - cut_off
-
-
-def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[PropertyResult, ...]) -> Verdict:
-    """Return the verdict of a search. It is "vacuous" if a complete search has found no witness for a `sometimes`."""
-    if found:
-        return "violated"
-    if not complete:
-        return "inconclusive"
-    if any(checked.verdict == "deviates" for checked in properties):
-        return "deviates"
-    return "vacuous" if any(checked.verdict == "missing" for checked in properties) else "holds"
 
 
 def _has_transition(semantics: Semantics) -> bool:

@@ -13,7 +13,7 @@ compiler. It may give up, and then the *deciding mode* explores again from the s
 For any other single process without an abstraction key, the deciding mode is bfs. The compiled modes need a single
 initial state, so reference mode decides if there are several and variables mode does not apply.
 
-If the caller gives a relaxed system with a clock, abstraction mode explores that system before these two searches.
+If the caller gives a `Relaxation`, abstraction mode explores its system before these two searches.
 
 The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
 """
@@ -24,6 +24,7 @@ from typing import Literal, NamedTuple, get_args
 
 from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
+from raftproof.engine.result import Narrowing
 from raftproof.engine.variables import VariablesSearch, is_plain_variables
 from raftproof.model import Network, Property, System
 from raftproof.model.actions import has_several_starts
@@ -36,6 +37,19 @@ MAX_REFERENCE_EVENTS = 50_000
 
 States would be the wrong measure: on a duplicating network, a single one may have thousands of deliveries.
 """
+
+
+class Relaxation(NamedTuple):
+    """A system with a clock that contains the system to check, and that abstraction mode explores first."""
+
+    system: System
+    """The caller guarantees that this system violates a property whenever one of the `confirming_systems` does."""
+
+    confirming_systems: tuple[System, ...]
+    """The systems in which an alarm is confirmed, in this order. The last system is the one that the claim is about."""
+
+    narrowing: Callable[[str], Narrowing] | None
+    """Says what is lost if the search gives up for some reason. None if the system to check covers the whole claim."""
 
 
 class SearchAttempt(NamedTuple):
@@ -51,7 +65,11 @@ class SearchAttempt(NamedTuple):
 
 
 def attempts_for(
-    system: System, properties: Sequence[Property], mode: Mode | None, options: SearchOptions, relaxed: System | None
+    system: System,
+    properties: Sequence[Property],
+    mode: Mode | None,
+    options: SearchOptions,
+    relaxed: Relaxation | None,
 ) -> list[SearchAttempt]:
     """Return the searches of a check. Each runs only if the search before it has given up."""
     first = SearchAttempt(mode, system, options) if mode else None
@@ -60,7 +78,8 @@ def attempts_for(
     )
     attempts = [first, SearchAttempt(deciding_mode(system, properties), system, options)]
     if relaxed and first.mode == "abstraction":
-        attempts.insert(0, SearchAttempt("abstraction", relaxed, replace(options, exact_system=system)))
+        confirming = replace(options, confirming_systems=relaxed.confirming_systems)
+        attempts.insert(0, SearchAttempt("abstraction", relaxed.system, confirming))
     return attempts
 
 

@@ -34,8 +34,8 @@ class SearchOptions:
     max_events: int | None = None
     """Makes reference mode a first attempt: it gives up after this many events, and at a limit of states or depth."""
 
-    exact_system: System | None = None
-    """If the search explores a relaxed system, the system in which a counterexample must be possible."""
+    confirming_systems: tuple[System, ...] = ()
+    """If the search explores a relaxed system, the systems in which it looks for a counterexample, in this order."""
 
 
 class SearchAborted(BaseException):

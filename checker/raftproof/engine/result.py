@@ -1,11 +1,11 @@
 """Results of an exploration."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal, NamedTuple
 
 from raftproof.budget import Limit, LimitKind
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
 
 Arc = tuple[str, int, int]
 """A move from one line of source code to another: the module and the two line numbers."""
@@ -117,16 +117,43 @@ class Unused:
     name: str
 
 
-@dataclass(frozen=True)
-class Result:
-    """The verdict of an exploration, and its statistics."""
+def may_be_violated(name: str) -> str:
+    """Return why a search gives up after an alarm about an invariant, if it finds no real behaviour for the alarm."""
+    return f"{name!r} may be violated"
 
-    verdict: Verdict
+
+def may_be_unreachable(name: str) -> str:
+    """Return why a search gives up if all invariants hold, but it finds no real witness for a `sometimes` property."""
+    return f"{name!r} may be unreachable"
+
+
+@dataclass(frozen=True)
+class Narrowing:
+    """A search could not decide the requested bounds, and the search that replaced it covered only smaller bounds."""
+
+    reason: str
+    """Why the first search gave up, as in `Result.clock_failure`."""
+
+    requested: str
+    """What only the requested bounds contain, such as "any number of crashes"."""
+
+    checked: str
+    """What the smaller bounds contain instead, such as "at most 1 crash"."""
+
+    def __str__(self) -> str:
+        return f"with {self.requested}, {self.reason}; only behaviours with {self.checked} were checked"
+
+
+@dataclass(frozen=True)
+class Result(BaseResult):
+    """The result of an exploration, and its statistics. Read `verdict` for the answer in one word."""
+
     mode: str
     """The name of the search algorithm that produced this result, such as "bfs" (see `Mode`).
 
     The name can also be "tour". A tour is not an exhaustive search: it follows one long, predefined run, and checks
-    only the states on that run and the states that are one step away from it.
+    only the states on that run and the states that are one step away from it. The name is
+    "sampled" for the random runs of the suite.
     """
 
     complete: bool
@@ -213,8 +240,11 @@ class Result:
     warning: str | None = None
     """A description of a likely mistake in the model, or None."""
 
-    is_inert: bool = False
-    """True if the system can never leave its initial state. The verdict is then "vacuous"."""
+    is_vacuous: bool = False
+    """True if the search shows nothing, for example because the system never leaves its initial state.
+
+    `warning` gives the reason, and the verdict is "vacuous".
+    """
 
     fairness: str = ""
     """A description of the fairness assumptions under which the liveness properties were checked."""
@@ -286,6 +316,52 @@ class Result:
     split into sub-searches, their counts are added up.
     """
 
+    sampled_runs: int = 0
+    """The number of random runs that the result includes. Their steps count as `states`, but nothing in them is
+    exhaustive."""
+
+    narrowings: tuple[Narrowing, ...] = ()
+    """The parts of the check that were completed only within smaller bounds. They make the verdict "inconclusive"."""
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """Whether all properties are true within the bounds, and what remains open."""
+        claim = self._claim
+        if self.counterexample:
+            return Conclusion(claim, "violated")
+        # An alarm about a step that the specification forbids says nothing new if such a step is already reported.
+        known_alarm = self.deviation and may_be_violated(self.deviation.violated)
+        narrowings = [narrowing for narrowing in self.narrowings if narrowing.reason != known_alarm]
+        conclusion = Conclusion(claim, self._outcome, tuple(dict.fromkeys(map(str, narrowings))))
+        if not self.complete:
+            return conclusion.with_open(f"the search stopped early ({self.limit or self.clock_failure})")
+        if narrowings and self._outcome == "holds":
+            smaller = "; ".join(dict.fromkeys(narrowing.checked for narrowing in narrowings))
+            return replace(conclusion, partial_claim=f"all properties are true with {smaller}")
+        return conclusion
+
+    @property
+    def _claim(self) -> str:
+        if self.has_tour:
+            sampled = f", and in {self.sampled_runs:,} sampled runs" if self.sampled_runs else ""
+            return f"all properties are true in every exploration and tour{sampled}"
+        if self.sampled_runs:
+            return f"no property is violated, but {self.sampled_runs:,} sampled runs are not a proof"
+        if self.counts:
+            return "no property is violated within the bounds; Recovery is sampled, which is not a proof"
+        return "all properties are true in every behaviour within the bounds"
+
+    @property
+    def _outcome(self) -> Verdict:
+        verdicts = {checked.verdict for checked in self.properties}
+        if self.deviation or "deviates" in verdicts:
+            return "deviates"
+        if self.is_vacuous or "missing" in verdicts:
+            return "vacuous"
+        # A result with tours claims no more than its parts anyway. Otherwise "holds" would promise every behaviour.
+        is_sampled = bool(self.counts or self.sampled_runs)
+        return "not violated" if is_sampled and not self.has_tour else "holds"
+
     @property
     def arcs(self) -> frozenset[Arc]:
         """Branch coverage data: each jump that the model's code made from one source line to another.
@@ -297,6 +373,28 @@ class Result:
     def has_reached(self, kind: LimitKind) -> bool:
         """Return whether the search was stopped by a limit of this kind."""
         return self.limit is not None and self.limit.kind is kind
+
+
+def blank_result(mode: str, complete: bool) -> Result:
+    """Return a result without properties and statistics, for a caller that does not use an engine."""
+    return Result(
+        mode=mode,
+        complete=complete,
+        limit=None,
+        states=0,
+        all_states=None,
+        transitions=0,
+        depth=0,
+        local_states=0,
+        local_transitions=0,
+        local_vectors=None,
+        seconds=0.0,
+        peak_memory=0,
+        symmetry=False,
+        loses_messages=True,
+        properties=(),
+        counterexample=None,
+    )
 
 
 class VerificationError(AssertionError):

@@ -9,14 +9,15 @@ from functools import partial
 from itertools import product
 from typing import Any, NamedTuple
 
+from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
-from raftproof.engine import Mode, PropertyResult, Result
+from raftproof.engine import Counterexample, Mode, PropertyResult, Result
 from raftproof.engine.case_split import Case
-from raftproof.engine.checking import run_check, verdict_of
+from raftproof.engine.checking import run_check
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.errors import UsageError
-from raftproof.model import FORBID, LabelledConstraint, PropertyKind, Step, System, Value
+from raftproof.model import FORBID, LabelledConstraint, Property, PropertyKind, Step, System, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.source import covered_by, differs_from_raft
 from raftproof.raft.coverage.tours import TOURS
@@ -28,7 +29,7 @@ from raftproof.raft.properties.recovery import RECOVERY, RecoveryMonitor
 from raftproof.raft.properties.refinement import NAME
 from raftproof.raft.rules import code_of, needs_full_audit, variant_named
 from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables, raft_system
-from raftproof.raft.terms import by_terms, suits_terms
+from raftproof.raft.terms import UNCOUNTED, relaxation, suits_terms, without_counts
 
 KINDS = ("writes", "changes", "crashes")
 """The events by whose terms a check is divided, in this order."""
@@ -106,6 +107,8 @@ class RaftCheck:
     """Whether the coverage includes the source code, which takes time."""
     tour: str | None = None
     """The name of a tour to follow, instead of all behaviours."""
+    fallback: Bounds | None = None
+    """The bounds with fixed candidates or cut links, which are explored if the search by terms cannot decide."""
 
     @property
     def goes_by_terms(self) -> bool:
@@ -132,6 +135,12 @@ class RaftCheck:
             terms_by_bound.setdefault(LIMITED_BY[event.kind], []).append(str(term))
         return "; ".join(f"{bound} in terms {', '.join(terms)}" for bound, terms in terms_by_bound.items()) or "all"
 
+    def rules(self) -> type[Raft]:
+        """Return the class of the rules. Raises UsageError if its code is not the code that the check is about."""
+        if self.code != code_of(self.variant):
+            raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
+        return variant_named(self.variant)
+
     def system(self, case: Case) -> System:
         whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=needs_full_audit(self.variant))
         return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
@@ -155,8 +164,9 @@ class RaftCheck:
         deviation = first.counterexample
         assert deviation is not None
         (refinement,) = [replace(each, verdict="deviates") for each in first.properties if each.name == NAME]
+        bounds = Bounds.from_dict(first.bounds)
         try:
-            found = consequence_of(deviation, self.bounds, variant_named(self.variant), self.properties, budget)
+            found = consequence_of(deviation, bounds, variant_named(self.variant), self.properties, budget)
         except (LimitError, KeyboardInterrupt) as error:
             limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
             result = replace(first, counterexample=None, complete=False, limit=limit, properties=())
@@ -176,14 +186,20 @@ class RaftCheck:
         if result.has_reached(LimitKind.TIME):  # the second search had only the time that was left
             result = replace(result, limit=Limit.at(LimitKind.TIME, options["max_seconds"]))
         properties = (*result.properties, refinement)
-        verdict = verdict_of(None, result.complete, properties)
-        return replace(result, verdict=verdict, properties=properties, deviation=deviation)
+        return replace(result, properties=properties, deviation=deviation, bounds=bounds.to_dict())
+
+    def bounds_containing(self, found: Counterexample) -> Bounds:
+        """Return the bounds, with higher counts where a behaviour of the search by terms needs them."""
+        announced = without_counts(self.bounds)
+        if not self.goes_by_terms or announced == self.bounds:
+            return self.bounds
+        needed = tightened(announced, variant_named(self.variant), found.events)
+        counts: dict[str, Any] = {name: max(getattr(self.bounds, name), getattr(needed, name)) for name in UNCOUNTED}
+        return replace(self.bounds, **counts)
 
     def explore(self, case: Case, **options: Any) -> Result:
         """Explore up to the first violation or deviation."""
-        if self.code != code_of(self.variant):
-            raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
-        variant = variant_named(self.variant)
+        variant = self.rules()
         recovery = RecoveryMonitor(self.bounds, variant)
         checks_recovery = RECOVERY in self.properties
         known = (
@@ -205,8 +221,9 @@ class RaftCheck:
 
         def search(symmetry: bool) -> Result:
             system = self.system(case)  # new rules each time, because a search may have changed their attributes
-            relaxed = by_terms(system, self.bounds, case) if self.goes_by_terms else None
-            return run_check(system, chosen, symmetry=symmetry, relaxed=relaxed, **options)
+            if self.goes_by_terms:
+                return self._search_by_terms(system, case, chosen, symmetry=symmetry, **options)
+            return run_check(system, chosen, symmetry=symmetry, **options)
 
         if checks_recovery:
             return replace(search(symmetry=False), counts=asdict(recovery.survey.counts))
@@ -214,3 +231,13 @@ class RaftCheck:
             return search(self.symmetry)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared
         return search(symmetry=False)
+
+    def _search_by_terms(self, system: System, case: Case, properties: list[Property], **options: Any) -> Result:
+        """Explore term by term. If that cannot decide, explore exact counts, within the fallback bounds if any."""
+        relaxed = relaxation(system, self.bounds, case, self.fallback)
+        if self.fallback:  # the same processes, because the audit watches their attributes in all searches
+            system = replace(system, constraint=BoundsConstraint(self.fallback), permute=None)
+        result = run_check(system, properties, relaxed=relaxed, **options)
+        if result.counterexample:
+            return replace(result, bounds=self.bounds_containing(result.counterexample).to_dict())
+        return replace(result, bounds=self.fallback.to_dict()) if self.fallback and result.narrowings else result

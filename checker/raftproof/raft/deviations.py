@@ -24,16 +24,15 @@ from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError
 from raftproof.model import PropertyKind
-from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import MAX_COUNT, Bounds
 from raftproof.raft.process import Crash, CrashWithin, HearsLeader
 from raftproof.raft.properties import raft_properties, safety
 from raftproof.raft.properties.contract import CLAUSES
 from raftproof.raft.properties.liveness import LIVENESS, liveness_property
 from raftproof.raft.properties.refinement import NAME
-from raftproof.raft.rounds import Group, Rounds
+from raftproof.raft.rounds import Group, RandomRounds, kind_of_input
 from raftproof.raft.system import raft_system
-from raftspec.quorum import majority
+from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 CONTINUATIONS = 300
 LEADERSHIPS = 3
@@ -102,8 +101,8 @@ def consequence_of(
     The result is shrunk, and is the same in every run. None proves nothing.
     """
     larger = enlarged(bounds)
-    # A clause of the contract is about one step, too. It would end the search before any harm is done.
-    left_out = {NAME, *(clause.name for clause in CLAUSES)}
+    # A clause of the contract or a stale configuration would also end the search before any harm is done.
+    left_out = {NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
     of_bounds = {each.name for each in raft_properties(bounds) if each.kind is PropertyKind.ALWAYS}
     wants_all = of_bounds <= set(names)  # the larger bounds have reads, and so one more property
     properties = [
@@ -125,22 +124,14 @@ def consequence_of(
     return None
 
 
-def kind_of_input(input: object) -> type:
-    return core.Change if isinstance(input, core.ClientRequest) and input.change else type(input)
-
-
-class Continuation(Rounds):
+class Continuation(RandomRounds):
     """A deviation, followed by random rounds. It ends at the first violation."""
 
     def __init__(
         self, semantics: Semantics, bounds: Bounds, monitor: Monitor, deviation: Sequence[Event], rng: Rng
     ) -> None:
-        super().__init__(semantics, bounds)
-        self.violated: str | None = None
-        self._monitor = monitor
+        super().__init__(semantics, bounds, monitor, rng)
         self._deviation = deviation
-        self._rng = rng
-        self._servers = range(bounds.all_servers)
         # The kinds of input that led to one wrong step are likely to lead to another.
         self._suspects = [kind for event in deviation if (kind := kind_of_input(event.input)) in KINDS]
 
@@ -188,21 +179,6 @@ class Continuation(Rounds):
             self.write(pid, group)
             self.heartbeat(pid, group)
 
-    def _win(self, pid: int, voters: Group) -> None:
-        self.campaign(pid, voters)
-        if not leads(self.server(pid)):  # its term may have been too old
-            self.campaign(pid, voters)
-
-    def take(self, event: Event) -> TakenEvent | None:
-        taken = None if self.violated else super().take(event)
-        if taken and taken.move.error:
-            self.events.append(event)
-            self.violated = RAISED
-        elif taken and taken.move.step:
-            by_step = self._monitor.broken_by_step(event.pid, taken.before, event.input, taken.move.step, 0)
-            self.violated = self._monitor.broken_by_state(self.execution.without_network(), 0) or by_step
-        return taken
-
     def _work(self) -> None:
         """Give some inputs, mostly to leaders. Then let each leader replicate to a part of the cluster."""
         rng = self._rng
@@ -219,26 +195,3 @@ class Continuation(Rounds):
         if core.ReadRequest in self._suspects:  # a read can be stale only after a later commit
             for pid in sorted(leaders, key=lambda pid: self.server(pid).current_term)[:-1]:
                 self.read(pid, self._group(pid))
-
-    def _round(self, pid: int, kind: type, among: Group) -> None:
-        if kind is core.ClientRequest:
-            self.write(pid, among)
-        elif kind is core.ReadRequest:
-            self.read(pid, among)
-        elif inputs := self._inputs(pid, kind):
-            self.give(pid, self._rng.one_of(inputs), among)
-        elif inbox := [envelope for envelope in self.sent if envelope.to == pid]:
-            self.deliver([self._rng.one_of(inbox)], among)
-
-    def _inputs(self, pid: int, kind: type) -> list[Any]:
-        inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
-        return [input for input in inputs if kind_of_input(input) is kind]
-
-    def _group(self, pid: int) -> list[int]:
-        """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
-        rng = self._rng
-        others = [each for each in self._servers if each != pid]
-        if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
-            others = [each for each in others if self.server(each).current_term <= self.server(pid).current_term]
-        count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)
-        return [pid, *(others.pop(rng.below(len(others))) for _ in range(min(count, len(others))))]

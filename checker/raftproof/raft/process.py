@@ -126,14 +126,18 @@ class RaftProcess:
         they have no effect.
         """
         yield from (input for input, is_expected in self._core_inputs(node) if is_expected or self._reacts(node, input))
-        if self.bounds.crashes:
-            yield from self._crashes(node)
-        if self.bounds.pre_vote and not node.hears_leader:
-            yield HearsLeader()
+        yield from self._choices(node)
         if node.crash_after is None and not node.hears_leader:  # the same server was already asked before these choices
             for request in extra_requests(self.raft, node.server, self.bounds):
                 if self._wrong_answers(node.server, request):
                     yield ExtraRequest(request)
+
+    def _choices(self, node: ModelNode) -> Iterator[ModelInput]:
+        """Yield the events that happen to a server without being an input of the core."""
+        if self.bounds.crashes:
+            yield from self._crashes(node)
+        if self.bounds.pre_vote and not node.hears_leader:
+            yield HearsLeader()
 
     def _wrong_answers(self, server: core.ServerState, request: Request) -> tuple[WrongAnswer, ...]:
         """Execute an extra request, and return the mistakes in its answer."""

@@ -11,13 +11,18 @@ from types import UnionType
 from typing import Any
 
 from raftimpl.core import types as core
+from raftimpl.core.checks import leads
 from raftproof.engine import Event
 from raftproof.engine.behaviour import Execution, TakenEvent
+from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
+from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Envelope
 from raftproof.model.networks import QueuesNetwork
+from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import command
+from raftspec.quorum import majority
 
 Group = Collection[int]
 
@@ -116,3 +121,59 @@ class Rounds:
 
     def change(self, pid: int, change: core.Change | core.JointChange, among: Group = ()) -> None:
         self.give(pid, core.ClientRequest(None, change), among)
+
+
+def kind_of_input(input: object) -> type:
+    """Return the class of an input. A membership change is a kind of its own, although a client requests it."""
+    return core.Change if isinstance(input, core.ClientRequest) and input.change else type(input)
+
+
+class RandomRounds(Rounds):
+    """Rounds with random choices, in which every step is checked. After the first violation, no event is taken."""
+
+    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
+        super().__init__(semantics, bounds)
+        self.violated: str | None = None
+        """The name of the violated property."""
+        self._monitor = monitor
+        self._rng = rng
+        self._servers = range(bounds.all_servers)
+
+    def take(self, event: Event) -> TakenEvent | None:
+        taken = None if self.violated else super().take(event)
+        if taken and taken.move.error:
+            self.events.append(event)
+            self.violated = RAISED
+        elif taken and taken.move.step:
+            by_step = self._monitor.broken_by_step(event.pid, taken.before, event.input, taken.move.step, 0)
+            self.violated = self._monitor.broken_by_state(self.execution.without_network(), 0) or by_step
+        return taken
+
+    def _win(self, pid: int, voters: Group) -> None:
+        self.campaign(pid, voters)
+        if not leads(self.server(pid)):  # its term may have been too old
+            self.campaign(pid, voters)
+
+    def _round(self, pid: int, kind: type, among: Group) -> None:
+        """Give a random input of a kind. If the server takes no such input, an old message arrives instead."""
+        if kind is core.ClientRequest:
+            self.write(pid, among)
+        elif kind is core.ReadRequest:
+            self.read(pid, among)
+        elif inputs := self._inputs(pid, kind):
+            self.give(pid, self._rng.one_of(inputs), among)
+        elif inbox := [envelope for envelope in self.sent if envelope.to == pid]:
+            self.deliver([self._rng.one_of(inbox)], among)
+
+    def _inputs(self, pid: int, kind: type) -> list[Any]:
+        inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
+        return [input for input in inputs if kind_of_input(input) is kind]
+
+    def _group(self, pid: int) -> list[int]:
+        """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
+        rng = self._rng
+        others = [each for each in self._servers if each != pid]
+        if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
+            others = [each for each in others if self.server(each).current_term <= self.server(pid).current_term]
+        count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)
+        return [pid, *(others.pop(rng.below(len(others))) for _ in range(min(count, len(others))))]

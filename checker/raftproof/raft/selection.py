@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Property, PropertyKind
-from raftproof.raft.suite import SUITE, Exploration
+from raftproof.raft.suite import SAMPLED, SUITE, Exploration
 
 
 def property_name(given: str, known: Collection[str], advice: str) -> str:
@@ -48,16 +48,20 @@ def suite_property_names(names: Sequence[str]) -> list[str]:
     return [property_name(name, [*required, *must_reach], advice) for name in names]
 
 
-def select_explorations(properties: Collection[str], names: Collection[str] = ()) -> list[Exploration]:
+def select_explorations(
+    properties: Collection[str], names: Collection[str] = (), has_changed_rules: bool = False
+) -> list[Exploration]:
     """Return the explorations of the suite with one of these properties and names; an empty list allows any.
 
-    Raises UsageError for an unknown name, or if none is left.
+    The sampled runs are included if the rules are changed, or if they are named. Raises UsageError for an unknown name,
+    or if no exploration is left.
     """
-    known = [each.name for each in SUITE]
+    available = [*SUITE, *SAMPLED] if has_changed_rules or names else SUITE
+    known = [each.name for each in available]
     for name in names:
         if name not in known:
             raise unknown_name("exploration", name, known, "raftproof check --list prints all names")
-    named = [each for each in SUITE if each.name in names or not names]
+    named = [each for each in available if each.name in names or not names]
     chosen = [each for each in named if not properties or {*each.properties, *each.must_reach} & {*properties}]
     if not chosen:
         raise UsageError(f"none of these explorations checks {', '.join(properties)}: see raftproof check --list")

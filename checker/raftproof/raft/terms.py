@@ -10,20 +10,24 @@ allows any number of them, which needs fewer states than counting. For writes, s
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from msgspec import structs
 
 from raftimpl.core import types as core
+from raftproof.engine.modes import Relaxation
+from raftproof.engine.result import Narrowing
 from raftproof.engine.symmetry import Permutation
 from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibition, Step, System, Voting
-from raftproof.raft.bounds import Bounds
+from raftproof.raft.bounds import MAX_COUNT, Bounds
 from raftproof.raft.process import ModelNode, command
 from raftproof.raft.properties import safety
 from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.properties.views import is_leader, log_of
 from raftproof.raft.symmetry import permute_entries, permute_entry
 from raftproof.raft.system import BoundsConstraint, Committed, Election, permute_raft
+from raftproof.wording import counted, listed
 from raftspec import properties
 from raftspec.quorum import majority
 
@@ -55,6 +59,52 @@ def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
         return False
     has_hints = bounds.candidates or bounds.cut
     return bounds.network is Network.DUPLICATING and not (bounds.reads or bounds.forwarding or has_hints)
+
+
+UNCOUNTED = {
+    "crashes": ("crash", "crashes"),
+    "heartbeats": ("heartbeat", "heartbeats"),
+    "compactions": ("compaction", "compactions"),
+    "transfers": ("leadership transfer", "leadership transfers"),
+    "quorum_timeouts": ("quorum timeout", "quorum timeouts"),
+}
+"""The bounds that this search treats as on/off switches, with the singular and the plural of their events."""
+
+
+def without_counts(bounds: Bounds) -> Bounds:
+    """Return the bounds that a check by terms announces: any number of each uncounted event that may occur at all."""
+    unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name)}
+    return replace(bounds, **unlimited)
+
+
+def relaxation(system: System, bounds: Bounds, case: Sequence[int] = (), fallback: Bounds | None = None) -> Relaxation:
+    """Return how to check the `raft_system` of some bounds term by term.
+
+    An alarm is first confirmed with the exact counts, which gives simpler counterexamples, and then with any number of
+    events. `fallback` has the bounds that are explored if the search gives up, by default `bounds` with exact counts.
+    """
+    announced = without_counts(bounds)
+    confirming = [system] if announced == bounds else [system, replace(system, constraint=BoundsConstraint(announced))]
+    fallback = fallback or bounds
+    narrowing = None if fallback == announced else partial(narrowing_to, fallback)
+    return Relaxation(by_terms(system, bounds, case), tuple(confirming), narrowing)
+
+
+def narrowing_to(fallback: Bounds, reason: str) -> Narrowing:
+    """Return what a search within the `fallback` bounds leaves out, compared with the search by terms."""
+    requested = []
+    checked = []
+    for name, (singular, plural) in UNCOUNTED.items():
+        if count := getattr(fallback, name):
+            requested.append(f"any number of {plural}")
+            checked.append(f"at most {counted(count, singular, plural)}")
+    if fallback.candidates:
+        requested.append("free elections")
+        checked.append("fixed candidates")
+    if fallback.cut:
+        requested.append("all links")
+        checked.append("cut links")
+    return Narrowing(reason, listed(requested), listed(checked))
 
 
 def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System:

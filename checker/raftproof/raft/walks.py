@@ -69,8 +69,7 @@ class RaftWalks:
             return result
         if result.limit and result.limit.kind is LimitKind.TIME:  # these walks had only the time that was left
             result = replace(result, limit=Limit.at(LimitKind.TIME, self.max_seconds))
-        verdict = "deviates" if result.verdict == "not violated" else result.verdict
-        return replace(result, verdict=verdict, deviation=deviation)
+        return replace(result, deviation=deviation)
 
     def _run_walks(
         self,
@@ -102,7 +101,7 @@ class RaftWalks:
                     break
         except KeyboardInterrupt:
             total = total or self.walk(deadline=0, seed=seed)  # no walk has ended, so report one without steps
-            total = replace(total, verdict="inconclusive", limit=INTERRUPTED)
+            total = replace(total, limit=INTERRUPTED)
         assert total is not None
         return replace(total, seconds=budget.seconds)
 

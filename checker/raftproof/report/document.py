@@ -36,7 +36,7 @@ def result_document(
         "schema": SCHEMA,
         "kind": "simulation" if isinstance(result, Simulation) else "check",
         "version": __version__,
-        "verdict": result.verdict,
+        **result.conclusion.to_dict(),
         "seconds": round(result.seconds, 3),
         **(_simulation_fields(result) if isinstance(result, Simulation) else _exploration_fields(result)),
         **({"state_constraint": result.state_constraint} if result.state_constraint else {}),
@@ -68,6 +68,8 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
     }
     if result.state_constraint:
         fields["cut_off"] = result.cut_off
+    if result.sampled_runs:
+        fields["sampled_runs"] = result.sampled_runs
     if result.counts:
         fields["counts"] = result.counts
     if result.unused is not None:

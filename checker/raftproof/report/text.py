@@ -13,13 +13,9 @@ from raftproof.wrapping import abridged, wrapped, wrapped_list
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 
 EXPLANATIONS = {
-    "holds": "all properties are true in every behaviour within the bounds",
-    "inconclusive": "a limit was reached before everything was explored",
     "vacuous": "no property is violated, but an expected situation never occurred",
     "deviates": "the specification forbids a step, but no violation was found",
 }
-
-HOLDS_WITH_TOURS = "all properties are true in every exploration and tour"
 
 TITLE_WIDTH = 10
 
@@ -49,7 +45,7 @@ MARKS = {
 """The marks of properties, by their verdicts."""
 
 
-def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = (), condition: str = "") -> str:
+def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = ()) -> str:
     """Format the result of `check` or `simulate` as text: the verdict, the statistics and the properties.
 
     The text does not include the counterexample.
@@ -58,35 +54,45 @@ def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = 
         result: The result of `check` or `simulate`.
         bounds: A description of the model's bounds.
         rows: Extra lines to show after the bounds. This argument is ignored if `result` comes from `simulate`.
-        condition: A clause to append to a "holds" verdict, such as "provided that the network recovers". This
-            argument is ignored if `result` comes from `simulate`.
     """
-    return "\n".join([verdict_text(result, condition), *result_rows(result, bounds, rows, verbose=True)])
+    return "\n".join([verdict_text(result), *result_rows(result, bounds, rows, verbose=True)])
 
 
-def verdict_text(result: Result | Simulation, condition: str = "") -> str:
-    """Return the sentence that answers the user's question. `condition` qualifies a "holds" verdict."""
+def verdict_text(result: Result | Simulation) -> str:
+    """Return the sentence that answers the user's question."""
     if result.counterexample:
         explanation = violation_words(result.counterexample)
-    elif isinstance(result, Simulation) and result.verdict != "deviates":
-        explanation = f"no violation found in {counted(result.walks, 'walk')}, which is not a proof"
-        if result.verdict == "inconclusive":
-            reason = "the simulation was cut short" if result.limit else "no step was possible"
-            explanation = f"{reason}; {explanation}"
-    elif result.verdict == "inconclusive" and result.limit == INTERRUPTED:
-        explanation = "the exploration was interrupted"
-    elif result.verdict == "holds" and condition:
-        explanation = f"all properties are true within the bounds, {condition}"
-    elif result.verdict == "holds" and isinstance(result, Result) and result.cut_off:
-        explanation = f"all properties are true within the state constraint {result.state_constraint}"
-        explanation += "; behaviours beyond it were not explored"
-    elif result.verdict == "holds" and isinstance(result, Result) and result.has_tour:
-        explanation = HOLDS_WITH_TOURS
-    elif result.verdict == "vacuous" and all(checked.verdict != "missing" for checked in result.properties):
-        explanation = "no property is violated, but the check shows nothing (see the warning)"
+    elif isinstance(result, Simulation):
+        explanation = _simulation_explanation(result)
     else:
-        explanation = EXPLANATIONS[result.verdict]
+        explanation = _exploration_explanation(result)
     return "\n".join(wrapped(f"{explanation}.", f"{result.verdict.upper()}: ", "  "))
+
+
+def _simulation_explanation(result: Simulation) -> str:
+    if result.verdict == "deviates":
+        return EXPLANATIONS["deviates"]
+    sampled = f"no violation found in {counted(result.walks, 'walk')}, which is not a proof"
+    return "; ".join([*result.conclusion.open_conditions, sampled])
+
+
+def _exploration_explanation(result: Result) -> str:
+    conclusion = result.conclusion
+    if result.limit == INTERRUPTED:
+        return "the exploration was interrupted"
+    if not result.complete:
+        return "a limit was reached before everything was explored"
+    if conclusion.open_conditions:
+        first, *others = conclusion.open_conditions
+        return f"{first} (and {counted(len(others), 'similar condition')})" if others else first
+    if conclusion.is_positive and result.cut_off:
+        explanation = f"all properties are true within the state constraint {result.state_constraint}"
+        return f"{explanation}; behaviours beyond it were not explored"
+    if conclusion.is_positive:
+        return conclusion.claim
+    if result.verdict == "vacuous" and all(checked.verdict != "missing" for checked in result.properties):
+        return "no property is violated, but the check shows nothing (see the warning)"
+    return EXPLANATIONS[result.verdict]
 
 
 def violation_words(found: Counterexample) -> str:

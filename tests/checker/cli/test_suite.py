@@ -4,18 +4,15 @@ import json
 import shlex
 import sys
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from raftproof.raft import MUTANTS, Bounds
-from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import Coverage
-from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
-from raftproof.raft.suite.runs import CheckWithFallback, run_suite
+from raftproof.raft.suite.runs import run_suite
 from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.detectors import DETECTORS
@@ -88,6 +85,7 @@ def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None
 @pytest.fixture
 def short_suite(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.raft.selection.SUITE", SUITE[:2])
+    monkeypatch.setattr("raftproof.raft.selection.SAMPLED", ())
 
 
 def checked(options: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
@@ -100,7 +98,8 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     code, document = checked("", capsys)
     assert (code, document["verdict"], document["complete"]) == (0, "holds", True)
     verdicts = {each["name"]: each["result"]["verdict"] for each in document["explorations"]}
-    assert verdicts == {part.name: "holds" for part in SUITE}
+    is_sampled = {part.name: "Recovery" in part.also and not part.tour for part in SUITE}
+    assert verdicts == {name: "not violated" if sampled else "holds" for name, sampled in is_sampled.items()}
     results = {part["name"]: part["result"] for part in document["explorations"]}
     assert [name for name, result in results.items() if result["clock_failure"]] == []
     assert all(results[part.name]["by_rounds"] for part in SUITE if part.fallback)
@@ -157,27 +156,18 @@ TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidat
     [
         thorough("", "2 terms, unlimited crashes bounds"),
         thorough("--mode reference", "2 terms, 1 crash * bounds"),
-        ("--rules theirs:ActsInTheOldTerm", "2 terms, 1 crash * The term-by-term search could not decide"),
+        ("--rules theirs:ActsInTheOldTerm --mode reference", "2 terms, 1 crash * bounds"),
     ],
 )
 def test_a_line_has_the_bounds_that_were_explored(
     options: str, ending: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     monkeypatch.setattr("raftproof.raft.selection.SUITE", [TWO_SERVERS])
+    monkeypatch.setattr("raftproof.raft.selection.SAMPLED", ())
     code, out, _ = run(f"check --property election-safety --json result.json {options}".split(), capsys)
     assert (code, ending in " ".join(out.split())) == (0, True), out
     (exploration,) = json.loads(Path("result.json").read_text())["explorations"]
     assert bool(exploration["result"]["bounds"]["candidates"]) == ("*" in ending)
-
-
-def test_a_fallback_does_not_hide_a_deviation(monkeypatch: pytest.MonkeyPatch) -> None:
-    problem = RaftCheck(Bounds(servers=1), None, (), None, True, code_of(None), traces_code=False)
-    holds = problem.check(())
-    deviation: Any = "a forbidden step"
-    results = iter([replace(holds, verdict="inconclusive", clock_failure="an alarm", deviation=deviation), holds])
-    monkeypatch.setattr(RaftCheck, "check", lambda *_, **__: next(results))
-    result = CheckWithFallback(problem, problem.bounds).check(())
-    assert (result.verdict, result.deviation) == ("inconclusive", deviation)
 
 
 @pytest.mark.parametrize(("servers", "terms", "batch"), [(3, 4, 1), (5, 2, 8)])

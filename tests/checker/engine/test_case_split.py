@@ -78,9 +78,7 @@ class FaultyTasks(Tasks):
             limit = self.fault(task)
             result = function(task)
             self.explored.append(task.case)
-            stopped = replace(
-                result, verdict="inconclusive", complete=False, limit=limit, counterexample=None, states=9
-            )
+            stopped = replace(result, complete=False, limit=limit, counterexample=None, states=9)
             yield task, None if limit == "lost" else stopped if limit else result
 
 

@@ -18,12 +18,13 @@ def test_every_property_with_runs_of_its_own_is_listed() -> None:
 
 
 @pytest.mark.parametrize("name", ["Availability", "Liveness Under Synchrony"])
-def test_the_verdict_says_that_cut_links_heal(name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_check_announces_that_cut_links_heal(name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     report = tmp_path / "report.json"
     assert main([*CHECK.split(), "--cut", "0-2", "--property", name, "--json", str(report)]) == 0
     text = capsys.readouterr().out
-    assert "HOLDS: all properties are true within the bounds, provided that the cut links heal." in text
-    assert "raftproof fault-tolerance --servers 3 --cut s0-s2" in text
+    announcement = text.partition("\n\n")[0]
+    assert f"For {name}, the cut links heal" in announcement
+    assert "raftproof fault-tolerance --servers 3 --cut s0-s2" in announcement
     assert json.loads(report.read_bytes())["lifted"] == {"properties": [name], "bounds": ["cut"]}
 
 

@@ -40,6 +40,7 @@ VIOLATED_BY = {
 
 SHORTEST = {
     "vote-for-whoever-asks-first": 8,
+    "cached-members-survive-snapshot": 16,
     "compare-index-only": 12,
     "compare-term-only": 12,
     "step-down-clears-vote": 11,
@@ -138,6 +139,7 @@ LONG = {
 """Where bfs mode visits more than a hundred thousand states."""
 
 SLOW = {
+    "cached-members-survive-snapshot",
     "chunks-delay-elections", "pause-restarts-quorum-timer", "asks-one-first",
     "change-before-own-commit", "count-learners", "members-from-file", "snapshot-has-uncommitted-members",
     "snapshot-keeps-old-members", "learner-confirms-leader", "snapshot-keeps-conflict",

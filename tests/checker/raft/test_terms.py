@@ -21,7 +21,7 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.properties.views import log_of
 from raftproof.raft.rules import AUDITED_CORE, code_of, core_digest, variant_named
 from raftproof.raft.symmetry import permute_entries, permute_node
-from raftproof.raft.terms import by_terms
+from raftproof.raft.terms import by_terms, relaxation
 from tests.support.detectors import TERMS, mutants_detected_by
 from tests.support.marks import thorough, thorough_except
 
@@ -61,7 +61,7 @@ FEATURES = {
 def test_raft_holds_by_terms_under_all_permutations(feature: str) -> None:
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
     system = with_fields(raft_system(bounds), audit=True)
-    result = run_check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
+    result = run_check(system, raft_properties(bounds), relaxed=relaxation(system, bounds))
     assert (result.verdict, result.by_rounds, result.clock_failure) == ("holds", True, None)
 
 
@@ -241,10 +241,13 @@ class CountsHeartbeats(Raft):
         return super().handle_heartbeat_timeout(replace(state, read_round=state.read_round + 1))
 
 
+ONE_HEARTBEAT = "all properties are true with at most 1 heartbeat"
+
+
 def test_rules_that_count_an_unlimited_event_fall_back() -> None:
     bounds = Bounds(servers=2, terms=1, writes=0, heartbeats=1)
     result = problem_of(bounds, f"{__name__}:CountsHeartbeats", "Election Safety").explore(WHOLE)
-    assert result.verdict == "holds"
+    assert (result.verdict, result.conclusion.established) == ("inconclusive", ONE_HEARTBEAT)
     assert "without end" in result.clock_failure
 
 
@@ -257,8 +260,9 @@ class ForgetsItsLeaderForANewerCandidate(Raft):
         return super().handle_message(state, input)
 
 
-def test_safe_rules_that_break_a_side_condition_hold_within_the_exact_bounds() -> None:
-    bounds = Bounds(servers=2, writes=0, crashes=1)
+@pytest.mark.parametrize(("crashes", "verdict"), [(0, "holds"), (1, "inconclusive")])
+def test_a_fallback_holds_only_if_it_covers_the_announced_bounds(crashes: int, verdict: str) -> None:
+    bounds = Bounds(servers=2, writes=0, crashes=crashes)
     result = problem_of(bounds, f"{__name__}:ForgetsItsLeaderForANewerCandidate", "Election Safety").explore(WHOLE)
-    assert (result.verdict, result.by_rounds) == ("holds", False)
+    assert (result.verdict, result.by_rounds) == (verdict, False)
     assert "stays in an earlier round" in result.clock_failure

@@ -59,7 +59,7 @@ def test_details_are_shown_for_faulty_steps_and_on_request_for_all() -> None:
 @pytest.mark.parametrize("bounds", [{}, BOUNDS.to_dict()], ids=["without bounds", "with bounds"])
 def test_describe_explains_the_raft_model(bounds: dict[str, Any]) -> None:
     result = check(raft_system(Bounds(servers=1, terms=1)), [], mode="reference")
-    text = describe(replace(result, verdict="violated", counterexample=lost_entry(), bounds=bounds))
+    text = describe(replace(result, counterexample=lost_entry(), bounds=bounds))
     assert unwrapped(text).endswith(f"Step 8: {LOST} Cause: {CAUSE} VIOLATED: Leader Completeness, after 8 steps.")
 
 

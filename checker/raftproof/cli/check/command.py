@@ -14,13 +14,13 @@ from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
 from raftproof.cli.check.levels import LevelResult, plan_levels, run_levels
-from raftproof.cli.check.levels_report import level_line, levels_report, levels_title
+from raftproof.cli.check.levels_report import level_line, levels_report, levels_title, narrowing_advice
 from raftproof.cli.check.models import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.report import ReportOptions, result_report
 from raftproof.cli.check.search import CheckWithProgress, search_level
-from raftproof.cli.check.suite import SuitePrinter, exploration_documents, suite_as_commands, suite_rows
-from raftproof.cli.exits import EXIT_CODES, SUCCESS
+from raftproof.cli.check.suite import SuitePrinter, exploration_documents, first_narrowed, suite_as_commands, suite_rows
+from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
@@ -138,7 +138,8 @@ def check(
 
     By default, the command explores a built-in suite of cluster configurations, which takes a few minutes on all cores.
     The suite executes every rule of the implementation, combines every pair of features (such as PreVote and crashes),
-    and sends every kind of input to servers in every role.
+    and sends every kind of input to servers in every role. With --rules or --mutant, it ends with sampled runs: random
+    runs whose bounds are random too.
 
     If you set a bound, such as --servers, the command explores a single cluster instead of the suite. It tries every
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
@@ -150,7 +151,8 @@ def check(
 
     By default, the bounds on crashes, heartbeats, compactions, leadership transfers and quorum timeouts are on/off
     switches: 0 allows none, and 1 or more allows any number. They become exact limits if you add an option that needs a
-    different search algorithm, such as --reads, --forwarding, --candidates or --cut.
+    different search algorithm, such as --reads, --forwarding, --candidates, --cut or --mode subsumption. If the check
+    announces any number of events but can decide only the exact limits, the verdict is inconclusive.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation. This part of the search may exceed the bounds that you set.
@@ -162,7 +164,7 @@ def check(
       0  holds
       1  violated: the report shows a counterexample
       2  invalid options
-      3  inconclusive: a limit was reached, or you pressed Ctrl-C
+      3  inconclusive: a limit was reached, only smaller bounds could be decided, or you pressed Ctrl-C
       4  vacuous: an expected situation never occurred, or --rules or --mutant had no effect on any step
       5  deviates: the specification forbids a step, but no violation was found
 
@@ -239,7 +241,7 @@ def check_model(
     if graph_line:
         report.lines.extend(["", graph_line])
     print_report(report, options.json)
-    return EXIT_CODES[result.verdict]
+    return exit_code(result.conclusion)
 
 
 def refuse_given(options: Mapping[str, object], reason: str) -> None:
@@ -251,7 +253,7 @@ def refuse_given(options: Mapping[str, object], reason: str) -> None:
 def check_suite(options: CheckOptions, names: Sequence[str], list_only: bool) -> int:
     """Print the explorations of the suite as they end, then the verdict; return the exit code."""
     only = suite_property_names(options.only)
-    suite = select_explorations(only, names)
+    suite = select_explorations(only, names, has_changed_rules=options.variant is not None)
     if list_only:
         typer.echo(suite_as_commands(suite))
         return SUCCESS
@@ -262,9 +264,11 @@ def check_suite(options: CheckOptions, names: Sequence[str], list_only: bool) ->
     results = watch_suite(suite, run, options)
     shown = ReportOptions(options.variant, options.save, options.verbose)
     report = result_report(results.overall, None, shown, suite_rows(suite, results, options.variant))
+    if results.overall.verdict == "inconclusive" and (narrowed := first_narrowed(suite, results)):
+        report.lines.extend(["", *narrowing_advice(narrowed.bounds, options)])
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
-    return EXIT_CODES[results.overall.verdict]
+    return exit_code(results.overall.conclusion)
 
 
 def watch_suite(
@@ -316,7 +320,7 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions, 
     if graph_line:
         report.lines.extend(["", graph_line])
     print_report(report, options.json)
-    return EXIT_CODES[levels[-1].result.verdict]
+    return exit_code(levels[-1].result.conclusion)
 
 
 def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[LevelResult]:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.engine import Result
 from raftproof.engine.case_split import WORKERS_LOST
+from raftproof.engine.result import blank_result
 from raftproof.errors import UsageError
 from raftproof.raft.bounds import MAX_COUNT, Bounds
 from raftproof.raft.case_split import RaftCheck
@@ -89,8 +90,9 @@ def run_levels(
         if previous and (previous.deviation or previous.limit) and problem is not plan[-1]:
             continue  # no larger level can hold, so all that remains is to search the full bounds for a violation
         result = explore_level(problem, limits, budget, sum(level.result.states for level in levels), explore)
-        if previous and result.limit and not (result.counterexample or result.deviation):
-            result = replace(result, deviation=previous.deviation)
+        if previous and previous.deviation and not (result.counterexample or result.deviation):
+            bounds = problem.bounds_containing(previous.deviation)
+            result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
         levels.append(LevelResult(problem.bounds, result))
         on_level(levels[-1])
         # Depth is not used up: larger bounds may have a violation within the same number of steps.
@@ -125,23 +127,6 @@ def explore_level(
 
 def result_without_statistics(problem: RaftCheck, limit: Limit, seconds: float) -> Result:
     """Return the result of a level that ended before any search had reported back."""
-    return Result(
-        verdict="inconclusive",
-        mode="",
-        complete=False,
-        limit=limit,
-        states=0,
-        all_states=None,
-        transitions=0,
-        depth=0,
-        local_states=0,
-        local_transitions=0,
-        local_vectors=None,
-        seconds=seconds,
-        peak_memory=0,
-        symmetry=False,
-        loses_messages=problem.bounds.lossy,
-        properties=(),
-        counterexample=None,
-        bounds=problem.bounds.to_dict(),
-    )
+    blank = blank_result(mode="", complete=False)
+    bounds = problem.bounds
+    return replace(blank, limit=limit, seconds=seconds, loses_messages=bounds.lossy, bounds=bounds.to_dict())

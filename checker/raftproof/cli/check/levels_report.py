@@ -4,21 +4,27 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from raftproof.budget import LimitKind
 from raftproof.cli.check.levels import LevelResult, plan_levels
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.report import ReportOptions, ResultReport, result_report
+from raftproof.engine import Mode
 from raftproof.errors import UsageError
-from raftproof.raft.bounds import Bounds
+from raftproof.raft.bounds import MAX_COUNT, Bounds
 from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.properties.continuations import lifted_restrictions
+from raftproof.raft.properties.continuations import lifting_text
 from raftproof.raft.rules import variant_options, variant_text
+from raftproof.raft.terms import UNCOUNTED
 from raftproof.report.text import MARKS
 from raftproof.wording import counted
 from raftproof.wrapping import wrapped, wrapped_list
 
 LEVEL_MARKS = MARKS | {"vacuous": "-"}
+
+EXACT_MODE: Mode = "subsumption"
+"""This mode never goes term by term, so it announces exactly the counts that it checks."""
 
 
 def requested_words(problem: RaftCheck) -> str:
@@ -27,6 +33,7 @@ def requested_words(problem: RaftCheck) -> str:
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
+    lines += wrapped(lifting_text(plan[-1].bounds, plan[-1].properties))
     if len(plan) > 1:
         lines += wrapped(f"The check starts small, and reaches these bounds in {len(plan)} levels:")
     return "\n".join(lines)
@@ -47,11 +54,10 @@ def growing_bounds(level: LevelResult) -> str:
 def level_line(level: LevelResult) -> str:
     result = level.result
     outcome = {"vacuous": "no violation, but vacuous", "inconclusive": "stopped"}.get(result.verdict, result.verdict)
-    if result.counterexample and result.bounds != level.bounds.to_dict():
+    if result.counterexample and any(checked.verdict == "deviates" for checked in result.properties):
         outcome = "deviates, and is violated with other bounds"  # the search leaves the bounds after a deviation
-    checked = [each.name for each in result.properties]
-    if result.verdict == "holds" and level.bounds.cut and lifted_restrictions(level.bounds, checked):
-        outcome = "holds if the cut links heal"
+    elif result.verdict == "inconclusive" and result.complete:
+        outcome = "no violation, but undecided for more events"
     states = f"{counted(result.states, 'state')}, " if result.states else ""
     text = f"{growing_bounds(level)}: {outcome} ({states}{result.seconds:.0f} s)"
     return "\n".join(wrapped(text, f"  {LEVEL_MARKS[result.verdict]} "))
@@ -62,7 +68,7 @@ def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: Ch
     last = levels[-1]
     shown = ReportOptions(options.variant, options.save, options.verbose, requested_words(problem))
     report = result_report(last.result, last.bounds, shown)
-    largest = next((level for level in reversed(levels) if level.result.verdict == "holds"), None)
+    largest = next((level for level in reversed(levels) if level.result.conclusion.is_positive), None)
     document = report.document | {
         "requested_bounds": problem.bounds.to_dict(),
         "largest_bounds_that_hold": largest.bounds.to_dict() if largest else None,
@@ -77,7 +83,9 @@ def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: Ch
         ],
     }
     lines = list(report.lines)
-    if last.result.verdict == "inconclusive":
+    if last.result.verdict == "inconclusive" and last.result.complete:
+        lines += ["", *narrowing_advice(last.bounds, options)]
+    elif last.result.verdict == "inconclusive":
         known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
         lines += ["", *wrapped(known), *advice_lines(problem, levels, options)]
     return ResultReport(document, lines, report.verdict)
@@ -100,6 +108,18 @@ def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: Che
     unrestricted = replace(problem.bounds, candidates={}, cut=())  # `simulate` has neither option
     simulate = f"raftproof simulate {unrestricted.as_options()} {shlex.join(variant_options(options.variant))}"
     return [*lines, "To look for violations in random walks:", f"  {simulate.rstrip()}"]
+
+
+def narrowing_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
+    """Return the commands to try after the search by terms has left the `bounds` undecided."""
+    exact = replace(options, mode=EXACT_MODE)
+    counts = {name: getattr(bounds, name) for name in UNCOUNTED}
+    more_events: dict[str, Any] = {name: min(count + 1, MAX_COUNT) for name, count in counts.items() if count}
+    return [
+        "To look for a violation beyond the bounds that were checked:",
+        f"  {check_command(replace(bounds, **more_events), exact)}",
+        f"To check only the smaller bounds, add --mode {EXACT_MODE} to your command.",
+    ]
 
 
 def smaller_bounds(problem: RaftCheck, only: Sequence[str]) -> Bounds | None:

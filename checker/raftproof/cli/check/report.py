@@ -54,7 +54,7 @@ NOT_PROVED = (
 
 NOT_COVERED = "Not covered: "
 
-BEYOND_SUITE = ("larger bounds", "many features at once")
+BEYOND_SUITE = ("larger bounds", "most combinations of many features")
 
 BEYOND_RECOVERY = ("recovery under lossy links or clock drift",)
 """Recovery's faults cut a link completely or not at all, and all its clocks tick at the same rate."""
@@ -105,8 +105,7 @@ def result_report(
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
     document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
-    lifted = lifted_restrictions(bounds, checked_names(result)) if bounds else None
-    if lifted:
+    if bounds and (lifted := lifted_restrictions(bounds, checked_names(result))):
         document["lifted"] = lifted
     rows = (
         qualifying_rows(result, bounds, options) if bounds else [*suite_rows, *qualifying_rows(result, None, options)]
@@ -126,7 +125,7 @@ def result_report(
         lines += next_steps(saved.path, variant)
     elif result.verdict != "inconclusive":
         lines += not_covered_lines(uncovered_parts(result, bounds, variant), options.verbose)
-    return ResultReport(document, lines, verdict_text(result, condition_of(result, lifted)))
+    return ResultReport(document, lines, verdict_text(result))
 
 
 def checked_names(result: Result | Simulation) -> list[str]:
@@ -152,22 +151,12 @@ def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options:
     rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(options.variant)) else []
     if bounds and bounds.has_own_quorums:
         rows += row("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
-    if bounds:
+    if bounds and (result.counterexample or not options.title_bounds):  # otherwise the title has just said this
         rows += row("note", lifting_text(bounds, checked_names(result)))
     if isinstance(result, Result) and result.counts and not result.counterexample:
         counts = SurveyCounts(**result.counts)
         rows += row("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
     return rows
-
-
-def condition_of(result: Result | Simulation, lifted: dict[str, Any] | None) -> str:
-    """Return the words that qualify a "holds" verdict, if it needs any."""
-    if lifted and "cut" in lifted["bounds"]:
-        return "provided that the cut links heal"
-    # The verdict of a suite with tours does not claim every behaviour anyway.
-    if isinstance(result, Result) and result.counts and not result.has_tour:
-        return "except that Recovery was not checked exhaustively"
-    return ""
 
 
 def coverage_rows(

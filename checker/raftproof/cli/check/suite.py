@@ -15,7 +15,8 @@ from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
 from raftproof.report.text import row, row_prefix
-from raftproof.wording import counted
+from raftproof.verdict import POSITIVE
+from raftproof.wording import counted, listed, sentence
 from raftproof.wrapping import text_columns, wrapped, wrapped_list
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
@@ -33,7 +34,7 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
         if exploration.fallback:
             lines.append(f"# fallback if the term-by-term search gives up: {exploration.fallback.as_options()}")
         by_name = shlex.join(["--exploration", exploration.name])
-        lines.append(f"raftproof check {by_name if exploration.tour else exploration.bounds.as_options()}")
+        lines.append(f"raftproof check {exploration.bounds.as_options() if exploration.is_exhaustive else by_name}")
     return "\n".join(lines)
 
 
@@ -49,10 +50,14 @@ class SuitePrinter:
 
     def start(self) -> None:
         legend = " (* = with restricted elections or links)" if self._has_line_for_each else ""
-        self._write("\n".join(wrapped(f"Exploring {counted(len(self._suite), 'small cluster')}{legend}:")) + "\n")
+        clusters = sum(not exploration.seeds for exploration in self._suite)
+        runs = sum(len(exploration.seeds or ()) for exploration in self._suite)
+        parts = [counted(clusters, "small cluster")] if clusters else []
+        parts += [counted(runs, "sampled run")] if runs else []
+        self._write("\n".join(wrapped(f"Exploring {listed(parts)}{legend}:")) + "\n")
 
     def add(self, exploration: Exploration, result: Result | None) -> None:
-        is_plain = result and without_difference_property(result).verdict == "holds" and not result.clock_failure
+        is_plain = result and without_difference_property(result).conclusion.is_positive
         if self._has_line_for_each or not is_plain:
             self.end_line()
             self._finished += 1
@@ -74,7 +79,8 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
     """Return the rows that summarize the bounds of the explorations that have a result."""
     finished = [(part, result) for part in suite if (result := results.by_name[part.name])]
     # An exploration that could not go term by term has used its smaller, restricted bounds.
-    exhaustive = [(part if result.by_rounds else part.restricted()) for part, result in finished if not part.tour]
+    explored = [(part if result.by_rounds else part.restricted()) for part, result in finished]
+    exhaustive = [part for part in explored if part.is_exhaustive]
     sentences = []
     if exhaustive:
         servers = counted(max(part.bounds.all_servers for part in exhaustive), "server")
@@ -83,17 +89,24 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         sentences.append(f"{counted(len(exhaustive), 'exploration')} of at most {servers} and {terms} (see --list)")
         if restricted:
             sentences.append(f"in {counted(restricted, 'exploration')}, links are cut or only some servers campaign")
-    if tours := len(finished) - len(exhaustive):
+    if tours := sum(part.tour is not None for part in explored):
         sentences.append(f"{counted(tours, 'tour')} (scripted runs, plus all one-step detours)")
+    if runs := sum(result.sampled_runs for _, result in finished):
+        sentences.append(f"{counted(runs, 'sampled run')} (random runs within random bounds, not exhaustive)")
     if variant:
         sentences.append(describe_variant(variant))
     rows = row("bounds", ";\n".join(sentences))
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
         rows += row("note", "for liveness checks, cut links heal and any server may campaign")
     if not results.overall.complete:
-        held = [part.name for part, result in finished if without_difference_property(result).verdict == "holds"]
+        held = [part.name for part, result in finished if without_difference_property(result).conclusion.is_positive]
         rows += wrapped_list(held, ",", row_prefix("hold"))
     return rows
+
+
+def first_narrowed(suite: Sequence[Exploration], results: SuiteResults) -> Exploration | None:
+    """Return the first exploration that was decided only within smaller bounds."""
+    return next((part for part in suite if (result := results.by_name[part.name]) and result.narrowings), None)
 
 
 def exploration_line(exploration: Exploration, result: Result | None) -> str:
@@ -103,8 +116,8 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     lines = [verdict_line(exploration, result)]
     if result.counts and not result.counterexample:
         lines += wrapped(recovery_summary(SurveyCounts(**result.counts)), "      ")
-    if result.clock_failure and not result.counterexample:
-        lines += wrapped(f"The term-by-term search could not decide: {result.clock_failure}", "      ")
+    for narrowing in result.narrowings:
+        lines += wrapped(sentence(str(narrowing)), "      ")
     return "\n".join(lines)
 
 
@@ -114,8 +127,12 @@ def verdict_line(exploration: Exploration, result: Result) -> str:
         mark, text = "✗", f"{result.counterexample.violated} is violated"
     elif verdict == "deviates":
         mark, text = "≠", "the specification forbids a step"
-    elif verdict != "holds":
+    elif verdict == "inconclusive" and result.complete:
+        mark, text = "?", "decided only within smaller bounds"
+    elif verdict not in POSITIVE:
         mark, text = "?", f"{verdict}: {result.limit or 'an expected situation never occurred'}"
+    elif exploration.seeds:
+        mark, text = "✓", f"{counted(result.sampled_runs, 'sampled run')} within random bounds"
     elif exploration.tour:
         mark, text = "✓", f"one run of {counted(result.depth, 'step')}, plus all one-step detours"
     else:

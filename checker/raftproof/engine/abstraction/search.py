@@ -16,7 +16,7 @@ from raftproof.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.result import Counterexample
+from raftproof.engine.result import Counterexample, may_be_unreachable, may_be_violated
 from raftproof.engine.semantics import Semantics, describe
 from raftproof.engine.subsumption.search import refuse_unless_valid
 from raftproof.engine.symmetry import AsymmetryError, Symmetry
@@ -58,7 +58,7 @@ class AbstractionSearch:
         self.counterexample: Counterexample | None = None
 
         self._system = system
-        self._exact_system = options.exact_system or system
+        self._confirming_systems = options.confirming_systems or (system,)
         self._ticks = 0
         self._abstract_monitor = Monitor(properties)  # its witnesses may be unreachable, unlike those of `monitor`
         self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
@@ -181,7 +181,7 @@ class AbstractionSearch:
         self._waypoint = waypoint = self._waypoint_of(name)
         for evaluator in [evaluator for evaluator in self._evaluators if evaluator.finds(state.nodes, name.ghost)]:
             if evaluator.property.kind is PropertyKind.ALWAYS:
-                raise AlarmError(f"{evaluator.property.name!r} may be violated")
+                raise AlarmError(may_be_violated(evaluator.property.name))
             self._abstract_monitor.witness_depth[evaluator.property.name] = self.depth
             self._evaluators.remove(evaluator)
         self._locate_witnesses(waypoint)
@@ -219,8 +219,12 @@ class AbstractionSearch:
         if self._system.clock is None or self._waypoint is None:
             return
         invariants = [checked for checked in self.monitor.properties if checked.kind is PropertyKind.ALWAYS]
-        guided = GuidedSearch(self._exact_system, invariants, self._steps, self._naming)
-        self.counterexample = guided.find_violation(self._graph.distances_to(self._waypoint), self._max_walked_events)
+        distances = self._graph.distances_to(self._waypoint)
+        for system in self._confirming_systems:
+            guided = GuidedSearch(system, invariants, self._steps, self._naming)
+            self.counterexample = guided.find_violation(distances, self._max_walked_events)
+            if self.counterexample:
+                return
 
     def _confirm_witnesses(self) -> None:
         """Find a real behaviour for each witness in the abstract states. Other witnesses are certainly unreachable."""
@@ -235,7 +239,7 @@ class AbstractionSearch:
             guided.search(distances, self._max_walked_events, partial(found.__contains__, name))
             confirmed.update(found)
             if name not in found:
-                self.inconclusive_reason = f"{name!r} may be unreachable"
+                self.inconclusive_reason = may_be_unreachable(name)
                 return
 
     @property

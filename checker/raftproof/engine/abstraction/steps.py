@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 from raftproof.engine.abstraction.numbering import IDENTITY, Numbering, PermutationGroup, bits_of, mask_of
 from raftproof.engine.audit.determinism import Answers, Observation
 from raftproof.engine.monitor import Monitor
-from raftproof.engine.result import Event
+from raftproof.engine.result import Event, may_be_violated
 from raftproof.engine.semantics import Semantics, ghost_after
 from raftproof.engine.symmetry import Permutation, Symmetry
 from raftproof.engine.tables.columns import ExactInterner, Interner
@@ -230,12 +230,12 @@ class StepTable:
 
     def _check(self, call: StepCall, step: Step | Exception, effect: int, is_recorded: bool) -> None:
         if isinstance(step, Exception):
-            raise AlarmError(f"{RAISED!r} may be violated")
+            raise AlarmError(may_be_violated(RAISED))
         pid, before, input = self.arguments(call)
         if is_recorded:
             self._monitor.evaluated_steps.add((pid, before, input))
         if broken := self._monitor.evaluate_step(before, input, step, depth=0):
-            raise AlarmError(f"{broken!r} may be violated")
+            raise AlarmError(may_be_violated(broken))
         after = self.effects.values[effect].node
         if after is not None:
             old = self.reading(call.node)

@@ -25,7 +25,7 @@ from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.actions import starting_in, state_constraint_name, variables_of
 from raftproof.model.properties import RAISED
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion
 
 STEPS_PER_BUDGET_CHECK = 64
 
@@ -68,13 +68,12 @@ class SimulatedProperty:
 
 
 @dataclass(frozen=True)
-class Simulation:
-    """The result of a simulation."""
+class Simulation(BaseResult):
+    """The result of a simulation.
 
-    verdict: Verdict
-    """The outcome of the simulation. The verdict "not violated" is not a proof, because a simulation only samples
-    behaviours. The verdict is "inconclusive" if the simulation was interrupted, or reached a limit before its first
-    step."""
+    The `verdict` "not violated" is not a proof, because a simulation only samples behaviours. The verdict is
+    "inconclusive" if the simulation was interrupted, or took no step.
+    """
 
     seed: int
     steps_per_walk: int
@@ -126,6 +125,17 @@ class Simulation:
 
     Each random run of the simulation ends as soon as the condition is false.
     """
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """Whether the walks have violated a property, and what remains open."""
+        claim = "no property is violated in the requested walks"
+        if self.walk is not None:
+            return Conclusion(claim, "violated")
+        conclusion = Conclusion(claim, "deviates" if self.deviation else "not violated")
+        if self.limit == INTERRUPTED or (self.limit and not self.steps):
+            return conclusion.with_open("the simulation was cut short")
+        return conclusion if self.steps else conclusion.with_open("no step was possible")
 
     @property
     def steps_per_second(self) -> float:
@@ -383,13 +393,7 @@ class Simulator:
 
     def result(self, seed: int, steps: int, seconds: float, bounds: dict[str, Any]) -> Simulation:
         found = self._walk if self._walk is not None and self._walk.broken is not None else None
-        verdict: Verdict = "not violated"
-        if found:
-            verdict = "violated"
-        elif self.limit == INTERRUPTED or not self._steps:
-            verdict = "inconclusive"
         return Simulation(
-            verdict=verdict,
             seed=seed,
             steps_per_walk=steps,
             walks=self._begun,

@@ -7,7 +7,7 @@ from msgspec.structs import asdict, replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import mutant
+from raftproof.raft.mutants.catalogue import DERIVED, mutant
 from raftspec import properties
 
 
@@ -90,3 +90,37 @@ class RankingGoesStale(KeepsRanking):
             if self.is_quorum(state, {state.id, *state.ranking[:count]}):
                 return max(held, int(state.match_index[last]))
         return held
+
+
+class CachingState(core.ServerState, frozen=True):
+    """A server that caches the configuration of the latest membership change that it has seen."""
+
+    members: core.Configuration | None = None
+
+
+class CachesMembers(Raft):
+    """The bookkeeping of `CachedMembersSurviveSnapshot`: a correct cache of the configuration."""
+
+    def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
+        return CachingState(**asdict(super().start(server, disk)))
+
+    def follower_in_term(self, state: Any, term: int, voted_for: int | None = None) -> core.ServerState:
+        return CachingState(**asdict(super().follower_in_term(state, term, voted_for)), members=state.members)
+
+    def configuration(self, state: Any) -> core.Configuration:
+        has_configuration = state.log.changes or state.log.snapshot.configuration
+        return super().configuration(state) if has_configuration or not state.members else state.members
+
+
+@mutant(
+    properties.DERIVED_STATE_FOLLOWS_THE_LOG,
+    Bounds(terms=2, writes=0, changes=1, compactions=1, heartbeats=1, candidates={1: 0, 2: 1}, cut=((0, 2),)),
+    "openraft #1808",
+    invisible=DERIVED,
+)
+class CachedMembersSurviveSnapshot(CachesMembers):
+    """A snapshot erases an uncommitted membership change, but the server keeps using that configuration."""
+
+    def restored(self, state: core.ServerState, snapshot: core.Snapshot) -> core.ServerState:
+        after: Any = super().restored(state, snapshot)
+        return replace(after, members=self.configuration(state)) if state.log.changes else after

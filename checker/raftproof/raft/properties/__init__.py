@@ -3,6 +3,7 @@
 - `invariants`: predicates on the cluster and its history, such as Election Safety.
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
+- `derived_state`: a server derives the same configuration from its log as it would after a restart.
 - `liveness`, `availability`: the cluster can recover from every state. They are slow, and checked only on request.
 - `recovery`: with the real timers, the cluster does recover, even while a fault lasts. This is also checked only on
   request.
@@ -17,6 +18,7 @@ from raftproof.model import Property
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties.availability import availability_property
 from raftproof.raft.properties.contract import contract_properties
+from raftproof.raft.properties.derived_state import derived_state_property
 from raftproof.raft.properties.invariants import CORE_INVARIANTS, STATE_INVARIANTS, acknowledged_writes_are_never_lost
 from raftproof.raft.properties.liveness import liveness_property
 from raftproof.raft.properties.reachability import REACHABILITY, reachability_of_changes
@@ -42,8 +44,8 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Proper
 
     Args:
         bounds: The bounds of the check. Some properties depend on them, for example on the number of servers.
-        variant: `Raft` or a subclass. If the class defines flexible quorums, the properties use those quorums instead
-            of majorities.
+        variant: The class that the servers run: `Raft` or a subclass. Derived State Follows the Log calls the rules of
+            this class. If the class defines flexible quorums, the properties use those quorums instead of majorities.
 
     Returns:
         The properties, in order of importance. If a step violates several properties, the checker reports the
@@ -60,6 +62,7 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Proper
         acknowledged_writes_are_never_lost(bounds, quorums),
         refines(bounds.servers, bounds.spares, quorums),
         *contract_properties(bounds),
+        derived_state_property(bounds, variant),
     )
     return tuple(each for each in every if not (bounds.has_own_quorums and each.name in ABOUT_MAJORITIES))
 
@@ -93,7 +96,7 @@ def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Propert
 
     Args:
         bounds: The bounds of the check.
-        variant: `Raft` or a subclass, which may define flexible quorums.
+        variant: The class that the servers run: `Raft` or a subclass. See `safety`.
 
     Returns:
         The properties that `safety` returns, followed by the reachability properties. If the bounds allow no reads, the

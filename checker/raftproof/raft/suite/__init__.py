@@ -1,5 +1,8 @@
-"""The default suite of `raftproof check`: `explorations` defines it, `runs` executes it, and `results` sums it up."""
+"""The default suite of `raftproof check`: `explorations` defines it, `runs` executes it, and `results` sums it up.
 
-from raftproof.raft.suite.explorations import BY_HAND, SUITE, Exploration
+`sampling` has the random runs for changed rules.
+"""
 
-__all__ = ["BY_HAND", "SUITE", "Exploration"]
+from raftproof.raft.suite.explorations import BY_HAND, SAMPLED, SUITE, Exploration
+
+__all__ = ["BY_HAND", "SAMPLED", "SUITE", "Exploration"]

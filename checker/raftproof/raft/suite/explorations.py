@@ -8,6 +8,7 @@ contract.
 - Further explorations are generated for each pair of features that `BY_HAND` does not cover, and for writes in large
   clusters.
 - The tours lead to the roles that are too deep for any exhaustive exploration.
+- Changed rules also get the `SAMPLED` runs, which try the combinations of bounds that nobody has chosen.
 
 Fixed candidates and cut links keep a search small, but they hide the bugs that nobody expected. An exploration that is
 marked `unrestricted()` drops them, because the term-by-term search can afford that. The other explorations need these
@@ -44,6 +45,13 @@ class Exploration(NamedTuple):
     """The name of the tour to follow, or None for an exhaustive exploration."""
     fallback: Bounds | None = None
     """Smaller bounds for a search that cannot go term by term, and might never finish `bounds`."""
+    seeds: range | None = None
+    """The seeds of sampled runs, which replace the exploration. `bounds` then only selects the properties."""
+
+    @property
+    def is_exhaustive(self) -> bool:
+        """Whether the exploration covers every behaviour within its bounds."""
+        return not (self.tour or self.seeds)
 
     def unrestricted(self) -> "Exploration":
         """Return a copy with no restrictions on candidates or links. The original bounds become its fallback."""
@@ -321,3 +329,15 @@ SUITE = (
     *BY_HAND[QUICK:],
     *for_missing_pairs(BY_HAND),
 )
+
+SAMPLED_BATCHES = 8
+RUNS_PER_BATCH = 50
+
+
+def for_sampled_batch(number: int) -> Exploration:
+    seeds = range((number - 1) * RUNS_PER_BATCH, number * RUNS_PER_BATCH)
+    return Exploration(f"sampled runs {number}", Bounds(reads=1), also=(LIVENESS,), seeds=seeds)
+
+
+SAMPLED = tuple(map(for_sampled_batch, range(1, SAMPLED_BATCHES + 1)))
+"""The runs that follow the suite for changed rules; see `sampling`. Our own rules have a proof instead."""

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from raftproof.budget import INTERRUPTED
 from raftproof.engine import Result
 from raftproof.engine.case_split import WORKERS_LOST, combined
-from raftproof.engine.checking import verdict_of
 from raftproof.raft.coverage.source import DIFFERS
 from raftproof.raft.suite.explorations import Exploration
 from raftproof.tasks import WorkerLostError
@@ -60,5 +59,4 @@ def without_difference_property(result: Result) -> Result:
     One exploration of the suite with a witness for it is enough, so the others are not vacuous without it.
     """
     properties = tuple(each for each in result.properties if each.name != DIFFERS)
-    verdict = verdict_of(result.counterexample, result.complete, properties)
-    return replace(result, properties=properties, verdict=verdict)
+    return replace(result, properties=properties)

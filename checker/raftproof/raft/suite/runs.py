@@ -11,11 +11,11 @@ from raftproof.engine import Mode, Result
 from raftproof.engine.case_split import MIN_CASE_BYTES, Case
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.result import Arc
-from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import DIFFERS, coverage_of
 from raftproof.raft.rules import code_of, variant_named
 from raftproof.raft.suite.explorations import Exploration
+from raftproof.raft.suite.sampling import SampledCheck
 from raftproof.tasks import Tasks
 
 MAX_STATES = 2_000_000
@@ -32,27 +32,6 @@ class Checkable(Protocol):
 
     def check(self, case: Case, **options: Any) -> Result:
         """Explore; `options` are the limits and the workers of `raftproof.check`."""
-
-
-class CheckWithFallback(NamedTuple):
-    """A check that is affordable only term by term, and the bounds to explore if that search cannot decide."""
-
-    problem: RaftCheck
-    fallback: Bounds
-
-    def check(self, case: Case, **options: Any) -> Result:
-        restricted = replace(self.problem, bounds=self.fallback)
-        if not self.problem.goes_by_terms:
-            return restricted.check(case, **options)
-        budget = Budget(SearchLimits(max_seconds=options.get("max_seconds")), None)
-        first = self.problem.check(case, falls_back=False, **options)
-        if first.limit or not first.clock_failure:
-            return first
-        second = restricted.check(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
-        if first.deviation and not (second.counterexample or second.deviation):
-            # The restrictions hide a forbidden step that is known to be real, so the verdict must not be "holds".
-            return replace(first, limit=Limit(LimitKind.ABORTED, first.clock_failure), seconds=budget.seconds)
-        return replace(second, clock_failure=first.clock_failure, seconds=budget.seconds)
 
 
 class SuiteTask(NamedTuple):
@@ -96,9 +75,13 @@ def run_suite(
 
     def problem_of(part: Exploration) -> Checkable:
         names = [name for name in part.properties if name in only or not only]
+        if part.seeds:  # they cannot make up for changed rules that no exploration has executed
+            return SampledCheck(part.bounds, variant, tuple(names), None, False, code_of(variant), seeds=part.seeds)
         names += [*part.must_reach, DIFFERS] if must_differ else part.must_reach
         problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant), has_gaps, part.tour)
-        return CheckWithFallback(problem, part.fallback) if part.fallback else problem
+        if problem.goes_by_terms:
+            return replace(problem, fallback=part.fallback)
+        return replace(problem, bounds=part.restricted().bounds)
 
     # A new process must import everything. But own rules may change global variables, and limits are per process.
     in_new_process = variant is not None or limits not in (None, SearchLimits())

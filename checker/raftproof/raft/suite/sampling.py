@@ -1,0 +1,241 @@
+"""Sampled runs: seeded random runs in which every bound, limit and option is drawn.
+
+The fixed explorations combine the bounds that we thought of. A bug that needs another combination, such as a tiny byte
+limit together with snapshots, passes all of them. So changed rules also get random runs, each within its own bounds.
+Every step is checked for safety, and the cluster must recover from several states of each run.
+
+As in swarm testing (Groce et al., ISSTA 2012), each run leaves out some kinds of events, so that the others occur often
+enough to interact. The seeds are fixed and the work is counted in events, so the result is the same on every machine.
+"""
+
+import gc
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
+from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits
+from raftproof.engine import Result
+from raftproof.engine.case_split import Case
+from raftproof.engine.counterexamples import counterexample, explained
+from raftproof.engine.monitor import Monitor
+from raftproof.engine.result import blank_result
+from raftproof.engine.semantics import Semantics
+from raftproof.engine.shrinking import shrink_behaviour
+from raftproof.engine.simulation.scheduler import Rng
+from raftproof.errors import ModelError, UsageError
+from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.deviations import tightened
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess
+from raftproof.raft.properties import safety
+from raftproof.raft.properties.liveness import LIVENESS, liveness_property
+from raftproof.raft.rounds import Group, RandomRounds, kind_of_input
+from raftproof.raft.system import raft_system
+
+NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)
+OFTEN = (False, True)
+RARELY = (False, False, False, True)
+
+CHOICES: Mapping[str, Sequence[Any]] = {
+    "servers": (1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9),
+    "terms": (1, 2, 4, 30, 30, 30),
+    "writes": (0, 1, 3, 30, 30, 30),
+    "crashes": NONE_FEW_OR_MANY,
+    "reads": NONE_FEW_OR_MANY,
+    "heartbeats": (0, 2, 99, 99, 99, 99),
+    "compactions": NONE_FEW_OR_MANY,
+    "transfers": NONE_FEW_OR_MANY,
+    "quorum_timeouts": NONE_FEW_OR_MANY,
+    "changes": (0, 1, 2, 4, 30),
+    "spares": (0, 1, 1, 2, 3),
+    "forwarding": OFTEN,
+    "learners": OFTEN,
+    "promotions_only": RARELY,
+    "joint": OFTEN,
+    "replacements_only": RARELY,
+    "redundant_changes": RARELY,
+    "pre_vote": OFTEN,
+    "crash_points": RARELY,
+    "saved_commits": OFTEN,
+    "lost_entries": OFTEN,
+    "batch": (1, 1, 2, 2, 3, 8),
+    "batch_bytes": (1, 2, 3, 5, MAX_APPEND_BYTES, MAX_APPEND_BYTES),  # a command has 2 or 3 bytes
+    "network": (Network.DUPLICATING, Network.DUPLICATING, Network.DUPLICATING, Network.UNORDERED, Network.FIFO),
+    "lossy": (True, True, True, False),
+}
+"""The values from which each bound is drawn. A value that is listed several times is more likely."""
+
+NOT_DRAWN = {"candidates", "cut", "election_rule", "commit_rule"}
+"""The runs choose their own candidates and partitions, and a quorum rule would replace the rules under test."""
+
+NEEDS = {
+    "changes": ("spares", "learners", "joint", "redundant_changes", "promotions_only", "replacements_only"),
+    "crashes": ("crash_points", "saved_commits", "lost_entries"),
+}
+"""The options that are left at their defaults if a bound is 0."""
+
+MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
+"""With n servers there are about 3^n joint changes, so larger clusters only replace a voter."""
+
+PHASES = 3
+"""The number of times that a run checks liveness."""
+
+ROUNDS_PER_PHASE = 25
+
+INPUT_WEIGHTS: Mapping[type, float] = {
+    core.ClientRequest: 4,
+    core.HeartbeatTimeout: 3,
+    core.Change: 3,
+    core.Compact: 3,
+    core.ReadRequest: 2,
+    core.ElectionTimeout: 2,
+    core.TransferLeadership: 0.5,
+    Crash: 1,
+    CrashWithin: 0.5,
+    HearsLeader: 0.5,
+    Deliver: 2,
+}
+"""How often each kind of round occurs on average. `Deliver` stands for an old message that arrives late."""
+
+WEIGHT_FACTORS = (0.2, 1, 1, 3)
+"""Each run multiplies each weight by one of these factors."""
+
+BURSTS = (1, 1, 2, 4)
+"""How many requests arrive in a row. Several are needed to fill a message or a window."""
+
+
+def draw_bounds(rng: Rng) -> Bounds:
+    """Return random, valid bounds."""
+    while True:
+        drawn = {name: rng.one_of(values) for name, values in CHOICES.items()}
+        pointless = [option for bound, options in NEEDS.items() if not drawn[bound] for option in options]
+        try:
+            bounds = Bounds(**{name: value for name, value in drawn.items() if name not in pointless})
+        except UsageError:
+            continue
+        has_all_joint_changes = bounds.joint and not bounds.replacements_only
+        if bounds.all_servers <= (MAX_SERVERS_FOR_ANY_JOINT_CHANGE if has_all_joint_changes else MAX_SERVERS):
+            return bounds
+
+
+class LazyProcess(RaftProcess):
+    """A server that offers its inputs without trying each of them first, which would take most of a run's time.
+
+    The additional inputs have no effect, so every behaviour is also a behaviour of `RaftProcess`.
+    """
+
+    def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
+        yield from (input for input, _ in self._core_inputs(node))
+        yield from self._choices(node)
+
+    def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
+        if kind_of_input(input) is core.Change and not self._reacts(node, input):  # type: ignore[arg-type]
+            return DEFER
+        return super().step(node, input)
+
+
+class SampledRounds(RandomRounds):
+    """One sampled run. Each server keeps its side of a partition for a while, so that logs drift far apart."""
+
+    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, liveness: Monitor, rng: Rng) -> None:
+        super().__init__(semantics, bounds, monitor, rng)
+        self._liveness = liveness
+        self._weights = [weight * rng.one_of(WEIGHT_FACTORS) for weight in INPUT_WEIGHTS.values()]
+        self._repartition_chance = rng.one_of((0.1, 0.2, 0.5))
+        self._groups: dict[int, Group] = {}
+
+    def run(self) -> None:
+        """Take all rounds, or stop at a violation."""
+        for _ in range(PHASES):
+            for _ in range(ROUNDS_PER_PHASE):
+                self._next_round()
+            self.violated = self.violated or self._liveness.broken_by_state(self.execution.without_network(), 0)
+            if self.violated:
+                return
+
+    def _next_round(self) -> None:
+        rng = self._rng
+        if rng.chance(self._repartition_chance):
+            self._groups.clear()
+        leaders = [pid for pid in self._servers if leads(self.server(pid))]
+        kind = list(INPUT_WEIGHTS)[rng.weighted(self._weights)]
+        pid = rng.one_of(self._servers)
+        if kind is core.ElectionTimeout or (not leaders and rng.chance(0.5)):
+            self._groups.pop(pid, None)
+            self._win(pid, self._group(pid) if rng.chance(0.4) else self._servers)
+            return
+        if leaders and kind not in (Crash, CrashWithin, HearsLeader, Deliver) and rng.chance(0.7):
+            pid = rng.one_of(leaders)
+        if pid not in self._groups:
+            self._groups[pid] = self._servers if rng.chance(0.3) else self._group(pid)
+        among = self._groups[pid] if rng.chance(0.8) else ()
+        for _ in range(rng.one_of(BURSTS) if kind in (core.ClientRequest, core.ReadRequest) else 1):
+            self._round(pid, kind, among)
+
+
+@dataclass(frozen=True)
+class SampledCheck(RaftCheck):
+    """A batch of sampled runs, one for each seed. Each run draws its own bounds, so `bounds` has no effect."""
+
+    seeds: range = range(0)
+
+    @property
+    def goes_by_terms(self) -> bool:
+        return False
+
+    def explore(self, case: Case, **options: Any) -> Result:
+        """Take the runs up to the first violation or deviation."""
+        rules = self.rules()
+        limits = SearchLimits(options.get("max_states"), None, options.get("max_seconds"), options.get("max_memory"))
+        budget = Budget(limits, None)
+        result = blank_result(mode="sampled", complete=True)
+        try:
+            for seed in self.seeds:
+                budget.require_within_limits(result.states, result.states, 0, 0)
+                run = self._take_run(seed, rules)
+                steps = result.states + len(run.events)
+                depth = max(result.depth, len(run.events))
+                result = replace(result, sampled_runs=result.sampled_runs + 1, states=steps, depth=depth)
+                if run.violated:
+                    result = self._with_violation(result, run, run.violated, rules)
+                    break
+        except LimitError as error:
+            result = replace(result, complete=False, limit=error.limit)
+        except KeyboardInterrupt:
+            result = replace(result, complete=False, limit=INTERRUPTED)
+        violated = result.counterexample and result.counterexample.violated
+        properties = Monitor(self._properties_within(self.bounds, rules)).results(violated, result.complete)
+        return replace(result, transitions=result.states, properties=properties, seconds=budget.seconds)
+
+    def _properties_within(self, bounds: Bounds, rules: type[Raft]) -> list[Property]:
+        known = (*safety(bounds, rules), liveness_property(bounds, rules))
+        return [checked for checked in known if checked.name in self.properties]
+
+    def _take_run(self, seed: int, rules: type[Raft]) -> SampledRounds:
+        rng = Rng(seed)
+        bounds = draw_bounds(rng)
+        properties = self._properties_within(bounds, rules)
+        of_steps = Monitor([checked for checked in properties if checked.name != LIVENESS])
+        of_phases = Monitor([checked for checked in properties if checked.name == LIVENESS])
+        run = SampledRounds(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, of_steps, of_phases, rng)
+        run.run()
+        gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other
+        return run
+
+    def _with_violation(self, result: Result, run: SampledRounds, violated: str, rules: type[Raft]) -> Result:
+        """Add the shrunk counterexample. It is a behaviour of the ordinary model, so that `replay` accepts it."""
+        properties = self._properties_within(run.bounds, rules)
+        ordinary = Semantics(raft_system(run.bounds, rules))
+        events = run.events
+        for semantics in (run.execution.semantics, ordinary):  # the lazy model shrinks much faster
+            shorter = shrink_behaviour(semantics, properties, violated, events)
+            if shorter is None:
+                raise ModelError(f"the rules are not deterministic: a violation of {violated} does not occur again")
+            events = shorter
+        found = explained(counterexample(ordinary, violated, events), properties)
+        bounds = tightened(run.bounds, rules, found.events)
+        return replace(result, complete=False, counterexample=found, depth=found.length, bounds=bounds.to_dict())
