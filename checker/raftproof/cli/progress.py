@@ -3,7 +3,8 @@
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, TextIO
 
 from rich.console import Console
 from rich.live import Live
@@ -13,6 +14,8 @@ from raftproof.budget import SearchProgress
 
 PLAIN_INTERVAL_SECONDS = 10.0
 """Time between two lines if they cannot be redrawn, as in the log of a CI job."""
+
+ERASE_LINE = "\r\x1b[2K"
 
 
 class StatusLine:
@@ -41,15 +44,47 @@ class StatusLine:
             print(line, file=sys.stderr, flush=True)
 
 
+class StreamAboveStatusLine:
+    """A terminal stream that erases the status line before it writes a line, and draws the status line again afterwards.
+
+    Rich's own redirection is not enough: `typer.echo` bypasses it, and it wraps long commands that users want to copy.
+    """
+
+    def __init__(self, stream: TextIO, live: Live) -> None:
+        self._stream = stream
+        self._live = live
+        self._unfinished_line = ""
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+    def write(self, text: str) -> int:
+        lines, newline, self._unfinished_line = (self._unfinished_line + text).rpartition("\n")
+        if newline:
+            self._stream.write(f"{ERASE_LINE}{lines}\n")
+            self._stream.flush()
+            self._live.refresh()
+        return len(text)
+
+    def finish_line(self) -> None:
+        if self._unfinished_line:
+            self.write("\n")
+
+
 @contextmanager
 def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:
     """Show a status line while the block runs. Processes that share a terminal must not redraw theirs."""
-    console = Console(stderr=True)
-    live = None
-    if may_redraw and console.is_terminal:
-        # Rich moves stdout to its own console, above the status line. Output for a file or a pipe must stay there.
-        live = Live(console=console, transient=True, auto_refresh=False, redirect_stdout=sys.stdout.isatty())
-    with live or nullcontext():
+    console = Console(file=sys.stderr)
+    if not (may_redraw and console.is_terminal):
+        yield StatusLine(title, None)
+        return
+    live = Live(console=console, transient=True, auto_refresh=False, redirect_stdout=False, redirect_stderr=False)
+    with live, ExitStack() as undo:
+        for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
+            if stream.isatty():  # output for a file or a pipe must not contain control characters
+                above: Any = StreamAboveStatusLine(stream, live)
+                undo.enter_context(redirect(above))
+                undo.callback(above.finish_line)
         yield StatusLine(title, live)
 
 

@@ -5,10 +5,15 @@ import os
 import pty
 import sys
 import termios
+from collections.abc import Callable
+from contextlib import redirect_stderr, redirect_stdout
+from functools import partial
 from pathlib import Path
 
 import pytest
+import typer
 
+from raftproof.cli.progress import ERASE_LINE, status_on_stderr
 from raftproof.engine import Result
 from raftproof.raft import Bounds
 from raftproof.raft.suite import Exploration
@@ -183,3 +188,21 @@ def test_many_accepted_histories_fit_the_screen(capsys: Capture) -> None:
     assert (code, out.splitlines()[-1]) == (0, "30 histories: 30 accepted")
     assert "Not covered: " in out
     assert_fits_the_screen(out)
+
+
+@pytest.mark.parametrize("show", [print, typer.echo, partial(typer.echo, err=True)], ids=["print", "echo", "stderr"])
+def test_output_erases_the_status_line_first(show: Callable[[str], None], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TERM", "xterm")
+    long_command = f"raftproof check {'--option ' * 20}"
+    controller, terminal = pty.openpty()
+    with open(terminal, "w", encoding="utf-8") as stream, redirect_stdout(stream), redirect_stderr(stream):
+        with status_on_stderr("prove code") as status:
+            status.show("3 of 26 theorems")
+            show(long_command)
+        stream.write("end")
+        stream.flush()
+        output = ""
+        while not output.endswith("end"):
+            output += os.read(controller, 4096).decode()
+    os.close(controller)
+    assert f"3 of 26 theorems{ERASE_LINE}{long_command}\r\n" in output

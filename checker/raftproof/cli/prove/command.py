@@ -231,10 +231,13 @@ def plan_subject(
 
 def run_on_workers(reporter: Reporter, workers: int | None, ray: str | None, json: str | None) -> ProofReport:
     stdout = sys.stdout
+    # While Ray runs, `tasks_on` sends stdout to stderr. If both are the terminal, the report may follow that detour,
+    # and has to, because only the current streams erase the status line.
+    needs_original_stdout = ray and not (stdout.isatty() and sys.stderr.isatty())
 
     def show(lines: list[str]) -> None:
         if lines:
-            with redirect_stdout(stdout if ray else sys.stdout):  # while Ray runs, `tasks_on` sends stdout to stderr
+            with redirect_stdout(stdout if needs_original_stdout else sys.stdout):
                 print_text("\n".join(lines), json)
 
     with tasks_on(workers, ray, partial(code_of, reporter.run.variant)) as tasks:
