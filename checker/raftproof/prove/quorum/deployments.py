@@ -39,12 +39,14 @@ class EtcdMember(NamedTuple):
         name: The name in etcd. It is empty until the member has started, and need not be unique.
         peer_urls: The URLs at which the other members reach this member.
         client_urls: The URLs for clients. There are none until the member has started.
+        version: The version of etcd, if `etcdctl endpoint status` has shown it.
     """
 
     id: str
     name: str = ""
     peer_urls: tuple[str, ...] = ()
     client_urls: tuple[str, ...] = ()
+    version: str = ""
 
 
 @dataclass(frozen=True)
@@ -284,6 +286,7 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
     Args:
         text: A comma-separated list of zones. For each zone, give a server count ("2,2,1") or server names ("a+b,c").
             You can name the zones ("east=2,west=1"), and group them into regions ("eu/east=2,us/west=1").
+            Servers may have numbers as names: in "g1=1+2,g2=3", the first zone shows that 3 is a name, not a count.
             The default names are z0, z1, ... for zones and s0, s1, ... for servers.
         earlier: The zones before a membership change, so that existing servers keep their names. For example, with
             `earlier={"east": ("a", "b", "c")}`, the text "east=2" keeps a and b.
@@ -303,6 +306,18 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
     return {zone: servers for zone, servers in zones_in(text, earlier or {}).items() if servers}
 
 
+def lists_numbered_servers(items: Sequence[str], known: Collection[str]) -> bool:
+    """Return whether the numbers in a list of zones are the ids of servers, as in ZooKeeper and Kafka, and not counts.
+
+    That is so if a named zone lists several different numbers, as in g1=1+2+3. In contrast, 2+2+1 is probably meant as
+    the sizes of three zones, and so is a list of numbers that would replace `known` servers that have other names.
+    """
+    if known and not any(server.isdigit() for server in known):
+        return False
+    lists = [item.partition("=")[2].split("+") for item in items]
+    return any(1 < len(names) == len({*names}) and all(map(str.isdigit, names)) for names in lists)
+
+
 def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
     """Like `read_zones`, but with the empty zones, which have a position."""
     items = re.sub(r"\s*([=+,])\s*", r"\1", text.strip()).split(",")
@@ -310,12 +325,17 @@ def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
         raise UsageError(f"invalid zones: expected at most {MAX_SERVERS}, got {len(items):,}")
     known = {server for servers in earlier.values() for server in servers}
     names = new_names({*re.findall(NAME, text), *known})
+    has_numbered_servers = lists_numbered_servers(items, known)
     zones: dict[str, Servers] = {}
     for position, item in enumerate(items):
         found = re.fullmatch(rf"(?:({PATH})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
-        if not found or any(re.fullmatch(MISTYPED_COUNT, name) for name in {*(found[3] or "").split("+")} - known):
+        listed_names = {*found[3].split("+")} if found and found[3] else set()
+        doubtful_names = {name for name in listed_names - known if not (has_numbered_servers and name.isdigit())}
+        if not found or any(re.fullmatch(MISTYPED_COUNT, name) for name in doubtful_names):
             raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
         name, size, servers = found.groups()
+        if size and has_numbered_servers:
+            size, servers = None, size
         if servers and not name and "=" in text:
             raise UsageError(f"invalid zones {text!r}: {item} has no zone; expected + between servers, as in east=a+b")
         zone = name or next(islice(earlier, position, None), f"z{position}")
