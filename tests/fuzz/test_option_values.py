@@ -42,4 +42,5 @@ def test_the_output_of_etcdctl_and_kubectl() -> None:
         add_inventory({"down": []}, documents)
 
     samples = [path.read_bytes() for path in sorted((ROOT / "examples" / "inventory").iterdir())]
-    fuzz(read, (*samples, b"".join(samples)), (RaftproofError,))
+    session = (ROOT / "tests" / "data" / "inventory" / "session.txt").read_bytes()
+    fuzz(read, (*samples, b"".join(samples), session), (RaftproofError,))

@@ -19,7 +19,7 @@ from raftproof.engine import PropertyResult
 from raftproof.engine.checking import run_check
 from raftproof.judgement import deviation_text
 from raftproof.model import PropertyKind
-from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
+from raftproof.prove import TheoremResult, conclusion_of, prove_quorums, prove_raft
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.rules import needs_full_audit, variant_named
@@ -130,7 +130,7 @@ def prove_theorems() -> Section:
     quorums = prove_quorums()
     safety = prove_raft().outcomes
     theorems = [*quorums, *safety]
-    verdict = verdict_of(theorems)
+    verdict = conclusion_of("quorums overlap, and the specification is safe", theorems).verdict
     size = f"{len(quorums)} theorems about quorums, and {len(safety)} about the specification"
     lines = wrapped(size, f"{INDENT}{verdict.upper()}: ")
     lines += verdict_lines(theorems, [[TWO_QUORUMS_SHARE_A_SERVER], FAULT_TOLERANCE, PAPER_PROPERTIES])

@@ -45,7 +45,7 @@ class StatusLine:
 
 
 class StreamAboveStatusLine:
-    """A terminal stream that erases the status line before it writes a line, and draws the status line again afterwards.
+    """A terminal stream that erases the status line before it writes a line, and then draws the status line again.
 
     Rich's own redirection is not enough: `typer.echo` bypasses it, and it wraps long commands that users want to copy.
     """

@@ -4,21 +4,27 @@
 `code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for that
 proof. `liveness` proves that a cluster of this code with a live quorum answers all requests. `export` prints the
 specification as Markdown or TLA+. `smtlib` exports the queries of all proofs for another solver.
+
+Each exported name is imported on first use, so that a question about quorums does not load the provers of the code.
 """
 
-from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
-from raftproof.prove.liveness.theorems import prove_liveness
-from raftproof.prove.quorum.deployments import Deployment, read_zones
-from raftproof.prove.quorum.domains import Loss
-from raftproof.prove.quorum.plans import PlanResult, plan_change
-from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
-from raftproof.prove.quorum.smallest import SmallestResult, smallest_deployment
-from raftproof.prove.quorum.survival import DeploymentResult, check_deployment
-from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of
-from raftproof.prove.quorum.theorems import prove_quorums
-from raftproof.prove.results import TheoremResult, verdict_of
-from raftproof.prove.safety.induction import SafetyProof, prove_raft
-from raftproof.prove.smtlib import CollectedQueries, collect_queries
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
+    from raftproof.prove.liveness.theorems import prove_liveness
+    from raftproof.prove.quorum.deployments import Deployment, read_zones
+    from raftproof.prove.quorum.domains import Loss
+    from raftproof.prove.quorum.plans import PlanResult, plan_change
+    from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
+    from raftproof.prove.quorum.smallest import SmallestResult, smallest_deployment
+    from raftproof.prove.quorum.survival import DeploymentResult, check_deployment
+    from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of
+    from raftproof.prove.quorum.theorems import prove_quorums
+    from raftproof.prove.results import TheoremResult, conclusion_of
+    from raftproof.prove.safety.induction import SafetyProof, prove_raft
+    from raftproof.prove.smtlib import CollectedQueries, collect_queries
 
 __all__ = [
     "CodeOptions",
@@ -40,6 +46,7 @@ __all__ = [
     "check_deployment",
     "check_quorum_rule",
     "collect_queries",
+    "conclusion_of",
     "majority_of",
     "plan_change",
     "prove_code",
@@ -48,5 +55,32 @@ __all__ = [
     "prove_raft",
     "read_zones",
     "smallest_deployment",
-    "verdict_of",
 ]
+
+_MODULES = (
+    "results",
+    "smtlib",
+    "quorum.systems",
+    "quorum.domains",
+    "quorum.deployments",
+    "quorum.survival",
+    "quorum.plans",
+    "quorum.smallest",
+    "quorum.theorems",
+    "quorum.rules",
+    "safety.induction",
+    "code.theorems",
+    "liveness.theorems",
+)
+"""The modules that define the exported names, with the slowest to import last."""
+
+
+def __getattr__(name: str) -> Any:
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    modules = (import_module(f"{__name__}.{module}") for module in _MODULES)
+    return next(getattr(module, name) for module in modules if hasattr(module, name))
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

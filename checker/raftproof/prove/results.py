@@ -1,10 +1,11 @@
-"""Proof results: one outcome per theorem, and the overall verdict."""
+"""Proof results: one outcome per theorem, and the overall conclusion."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass
-from typing import Any
+from dataclasses import asdict, dataclass, replace
+from typing import Any, NamedTuple
 
-from raftproof.verdict import Verdict
+from raftproof.verdict import Conclusion, Verdict
+from raftproof.wording import counted, listed_briefly
 
 MAX_NAMES = 12
 """Larger sets of servers are abbreviated in messages."""
@@ -39,24 +40,69 @@ class TheoremResult:
         return plain
 
 
-def verdict_of(outcomes: Iterable[TheoremResult]) -> Verdict:
-    """Return the overall verdict of several theorems.
+def conclusion_of(claim: str, outcomes: Iterable[TheoremResult], *open_conditions: str) -> Conclusion:
+    """Return the conclusion about a claim that rests on several theorems.
 
     Args:
+        claim: The statement that the theorems establish together.
         outcomes: The outcomes of the theorems.
+        open_conditions: Further reasons why the claim is not established, such as theorems that were not attempted.
 
     Returns:
-        The worst verdict among the theorems, or "inconclusive" if there are no theorems. From worst to best, the
-        verdicts are "refuted", "deviates" (the code does not follow the specification), "inconclusive" and "proved".
+        A conclusion whose verdict is "refuted" if a theorem is refuted, or else "deviates" if the code does not follow
+        the specification. Such a counterexample settles the question, so nothing remains open. Otherwise, theorems that
+        were not decided are an open condition, and so is the absence of any theorem.
 
     Examples:
-        >>> verdict_of([])
+        >>> conclusion_of("Raft is safe", [TheoremResult("Log Matching", "", "", "inconclusive", 0.0)]).open_conditions
+        ("there is no proof of the theorem 'Log Matching'",)
+        >>> conclusion_of("Raft is safe", []).verdict
         'inconclusive'
     """
-    found = {outcome.verdict for outcome in outcomes}
-    if found & {"refuted", "deviates"}:
-        return "refuted" if "refuted" in found else "deviates"
-    return "inconclusive" if "inconclusive" in found or not found else "proved"
+    outcomes = list(outcomes)
+    verdicts = {outcome.verdict for outcome in outcomes}
+    if verdicts & {"refuted", "deviates"}:
+        return Conclusion(claim, "refuted" if "refuted" in verdicts else "deviates")
+    if verdicts - {"proved"}:
+        open_conditions = (describe_missing_proofs(outcomes), *open_conditions)
+    if not (outcomes or open_conditions):
+        open_conditions = ("no theorem was attempted",)
+    return Conclusion(claim, "proved", open_conditions)
+
+
+def describe_missing_proofs(outcomes: Iterable[TheoremResult]) -> str:
+    """Return a clause that names the theorems that are not proved."""
+    names = [f"'{outcome.name}'" for outcome in outcomes if outcome.verdict != "proved"]
+    return f"there is no proof of the {'theorem' if len(names) == 1 else 'theorems'} {listed_briefly(names)}"
+
+
+def describe_unattempted(attempted: int, total: int) -> list[str]:
+    """Return the open condition of a proof that has ended before its last theorem; the list is empty otherwise."""
+    return [f"the proof ended after {attempted} of {counted(total, 'theorem')}"] if attempted < total else []
+
+
+class ClusterCondition(NamedTuple):
+    """A reason why a result about a deployment may be false for the real cluster that the deployment describes.
+
+    Attributes:
+        clause: The open condition, such as "the health of m2 was not checked".
+        remedy: A sentence that says how to settle the condition.
+        concerns_members: Whether the cluster may have other members than the deployment. In that case, a counterexample
+            for the deployment says nothing about the cluster either.
+    """
+
+    clause: str
+    remedy: str = ""
+    concerns_members: bool = False
+
+
+def add_cluster_conditions(conclusion: Conclusion, conditions: Sequence[ClusterCondition]) -> Conclusion:
+    """Turn the conclusion about a deployment into the conclusion about the real cluster."""
+    if conditions and conclusion.is_positive:
+        conclusion = replace(conclusion, partial_claim=f"for the servers as they are listed, {conclusion.claim}")
+    if any(condition.concerns_members for condition in conditions):
+        conclusion = replace(conclusion, outcome="inconclusive")
+    return conclusion.with_open(*(condition.clause for condition in conditions))
 
 
 def in_words(servers: Sequence[int]) -> str:

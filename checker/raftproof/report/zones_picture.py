@@ -9,6 +9,7 @@ from raftproof.prove import Deployment, DeploymentResult, PlanResult
 from raftproof.prove.quorum.domains import Failure
 from raftproof.prove.quorum.survival import SplitQuorums, inability
 from raftproof.report.svg import svg_file
+from raftproof.verdict import Conclusion
 from raftproof.wording import sentence
 
 # Sizes in pixels
@@ -38,34 +39,53 @@ class Panel(NamedTuple):
 def deployment_picture(result: DeploymentResult) -> str:
     """Return an SVG file with disjoint quorums; if there are none, with the smallest failure of each kind."""
     deployment = result.deployment
+    warning = describe_open_conditions(result.conclusion)
     if split := result.counterexample:
-        return picture("Disjoint quorums", [Panel("Quorums need not overlap", str(split), deployment, split)])
+        return picture("Disjoint quorums", [Panel("Quorums need not overlap", str(split), deployment, split)], warning)
     panels: list[Panel] = []
     for loss, failures in result.failures.items():
         text, failure = inability(failures) or ("all quorums remain, and no data is lost", None)
         title = f"{'Does not survive' if failure else 'Survives'} the loss of {loss}"
         if failure is None or all(failure != panel.cause for panel in panels):
             panels.append(Panel(title, text, deployment, failure))
-    return picture("Which failures a deployment survives", panels or [Panel("The deployment", "", deployment)])
+    panels = panels or [Panel("The deployment", "", deployment)]
+    return picture("Which failures a deployment survives", panels, warning)
 
 
-def plan_picture(result: PlanResult) -> str:
-    """Return an SVG file with the flaw of each plan that has one, and all stages of the simplest other one."""
+def plan_picture(result: PlanResult, weaker: PlanResult | None = None) -> str:
+    """Return an SVG file with the flaw of each plan that has one, and all stages of the simplest other one.
+
+    If `result` has no plan, `weaker` may contain plans with a weaker guarantee, which are then drawn instead.
+    """
+    warning = describe_open_conditions(result.conclusion)
+    if weaker:
+        warning += " The plans below are for a weaker requirement than the one that was asked for."
+    elif result.plan and result.verdict == "refuted":
+        warning = "REFUTED: etcd refuses every safe plan, including the plan below."
+    shown = weaker or result
     panels = []
-    for plan in result.plans:
+    for plan in shown.plans:
         if plan.flaw:
             step, deployment = plan.stages[-1] if plan.stages else ("at once", result.start)
             text = f"after the step '{step}': {plan.flaw.text}"
             panels.append(Panel(plan.name.capitalize(), text, deployment, plan.flaw.cause, "no vote"))
-        elif plan is result.plan:
+        elif plan is shown.plan:
             for number, (step, deployment) in enumerate(plan.stages, 1):
                 panels.append(Panel(f"{plan.name.capitalize()}, step {number}", step, deployment, None, "no vote"))
-    return picture("Plans for a change", panels or [Panel("The first deployment", "", result.start)])
+    return picture("Plans for a change", panels or [Panel("The first deployment", "", result.start)], warning)
 
 
-def picture(title: str, panels: Sequence[Panel]) -> str:
+def describe_open_conditions(conclusion: Conclusion) -> str:
+    """Return the warning for an inconclusive result, without which its check marks would read as a guarantee."""
+    return f"INCONCLUSIVE: {'; '.join(conclusion.open_conditions)}." if conclusion.verdict == "inconclusive" else ""
+
+
+def picture(title: str, panels: Sequence[Panel], warning: str) -> str:
     elements: list[str] = []
     y = MARGIN
+    for line in textwrap.wrap(warning.strip(), (TEXT_WIDTH + MIN_SERVER_WIDTH) // CHARACTER_WIDTH):
+        y += LINE_HEIGHT
+        elements.append(text(MARGIN, y - MARGIN, line, "bad", 'font-weight="600"'))
     width = 0
     for number, panel in enumerate(panels):
         if number:

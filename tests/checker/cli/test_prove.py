@@ -8,6 +8,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.prove import TheoremResult, check_quorum_rule, queries
+from raftproof.prove.quorum.rule_tolerance import Availability
 from raftproof.raft.mutants import MUTANTS
 from tests.support.marks import thorough
 
@@ -124,9 +125,21 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
     monkeypatch.setattr(queries, "RESOURCES_PER_QUERY", 20_000)
     code, out, _ = run(["quorum", "--rule", "n // 2 + 1 - (n*n*n + 2*n) % 3"], capsys)
     assert code == 3
-    assert out.startswith("INCONCLUSIVE: quorums of size n // 2 + 1 - (n*n*n + 2*n) % 3 overlap for n <= 1,000")
+    assert out.startswith("INCONCLUSIVE: Z3 could not decide whether the quorums overlap for n > 1,000.")
     code, found = document(["quorum", "--rule", "n // 2 + 1 - (n*n*n + 2*n) % 3"], capsys)
     assert (code, found["verdict"], found["checked_up_to"]) == (3, "inconclusive", 1000)
+    assert found["established"] == "quorums of size n // 2 + 1 - (n*n*n + 2*n) % 3 overlap for n <= 1,000"
+
+
+@pytest.mark.parametrize("arguments", [["quorum", "--rule"], ["code", "--workers", "1", "--commit-rule"]])
+def test_a_rule_that_may_be_vacuous_is_not_proved(
+    arguments: list[str], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    undecided = Availability("inconclusive", without=(1, 2, 3))
+    monkeypatch.setattr("raftproof.prove.quorum.rules.progress_of", lambda *_: undecided)
+    code, found = document([*arguments, "n + 1"], capsys)
+    assert code == 3
+    assert "no cluster with n <= 1,000 can form a quorum" in found["open_conditions"][0]
 
 
 @pytest.mark.parametrize(
@@ -230,7 +243,8 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
     assert "→ indexes [0, 1]" in out
     monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: (outcomes[0], outcomes[2]))
     code, out, _ = run(["quorum"], capsys)
-    assert (code, out.splitlines()[-1]) == (3, "INCONCLUSIVE: not proved: Third.")
+    assert code == 3
+    assert "\nINCONCLUSIVE: there is no proof of the theorem 'Third'. To try" in out
 
 
 def test_a_mutant_that_exploration_refutes_is_refuted_for_every_size() -> None:

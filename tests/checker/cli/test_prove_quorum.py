@@ -3,6 +3,8 @@
 import json
 import re
 import shlex
+import subprocess
+import sys
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -60,10 +62,12 @@ QUESTIONS = {
         ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
     ],
     "Will etcd accept the plan?": [
-        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED for etcd 3.5.30", "rules out every safe plan"]),
+        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED: ", "In case you use etcd", "every safe plan"]),
+        ("--servers 5 --replace s0 --down s0,s1 --no-joint", 3, ["INCONCLUSIVE: by default, older etcd (before"]),
         ("--servers 5 --replace s0 --down s0", 0, ["PROVED: ", "refuses to add s5 while s0 is down"]),
-        ("--servers 4 --learner s3 --replace s0", 0, ["other than etcd", "every safe plan", "learner besides s3"]),
-        ("--servers 3 --down s0 --to 4 --learner s3", 0, ["other than etcd", "etcd refuses to add s3 while s0"]),
+        ("--servers 4 --learner s3 --replace s0", 0, ["In case you use etcd", "learner besides s3"]),
+        ("--servers 4 --learner s3 --replace s0 --no-joint", 3, ["INCONCLUSIVE: by default, etcd refuses to add s4"]),
+        ("--servers 3 --down s0 --to 4 --learner s3", 0, ["PROVED: ", "etcd refuses to add s3 while s0"]),
     ],
     "No order works?": [
         ("--zones 2,2,1 --replace s0 --no-joint --survive zone", 0, ["1. add temp0 in z2", "4. remove temp0"]),
@@ -97,6 +101,9 @@ QUESTIONS = {
     "Aurora": [("--zones 2,2,2 --read-rule 3 --write-rule 4", 0, ["a zone and a server yes no (lose z0, s2) yes"])],
     "ZooKeeper's three groups of three": [
         (f"--zones 3,3,3 --rule 'majority({REGIONS})' --survive zone+server", 0, ["PROVED"]),
+        ("--zones g1=1+2+3,g2=4+5+6,g3=7+8+9 --down 4", 0, ["zone g2 4 (down), 5, 6"]),
+        ("--zones g1=1+2,g2=3+4,g3=5 --survive zone", 0, ["5 servers tolerate 2 failures", "zone g3 5"]),
+        ("--servers 1001,1002,1003 --replace 1001=1004", 0, ["1. add 1004"]),
         ("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", 0, ["failures tolerated 3 3 3"]),
     ],
     "FlexiRaft: one of three regions commits": [
@@ -126,7 +133,7 @@ QUESTIONS = {
         ("--rule 'all(any(a,b),c)' --replace a --no-joint", 3, ["the quorums in between are unknown"]),
         thorough("--zones 9,9,9,9,9 --to a=9,b=9,c=9,d=9,e=9", 0, ["✓ add first"]),
         ("--zones 2,2 --to 2,2,1 --witness s4", 0, ["1. add s4"]),
-        ("--zones 1,1,1,1 --learner s3 --promote s3", 0, ["1. add s3"]),
+        ("--zones 1,1,1,1 --learner s3 --promote s3", 0, ["1. promote s3"]),
         ("--zones 2,0,1 --to 2,1,1", 0, ["1. add s3"]),
         ("--zones 2,1 --witness s2 --election-rule 'all(s0,s1)' --commit-rule 1 --survive 0", 0, ["PROVED"]),
         thorough("--zones 9,9,9,9,9 --server-failure 1e-99", 0, ["PROVED"]),
@@ -154,7 +161,9 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         assert text in " ".join(out.split())
     found, out, _ = run(f"{options} --json -", capsys)
     assert found == code
-    assert json.loads(out)["assumptions"]
+    document = json.loads(out)
+    assert document["assumptions"]
+    assert (document["established"] == document["claim"], bool(document["open_conditions"])) == (code == 0, code == 3)
 
 
 @pytest.mark.parametrize(
@@ -268,6 +277,8 @@ def test_the_verdict_counts_the_failures(options: str, verdict: str, capsys: pyt
         ("--zones 2,1 --zone-failure east=0.1", "unknown zone 'east'"),
         ("--rule n --survive zone", "give --zones"),
         ("--servers 1000", "invalid --servers '1000'"),
+        ("--zones 2+2+1", "invalid zone '2+2+1'"),
+        ("--servers 3 --to 3,2", "invalid --to '3,2'"),
         ("--zones 2-2-1", "invalid zone '2-2-1'"),
         ("--witness s0", "give --zones"),
         ("--replace s0", "give --zones"),
@@ -356,3 +367,10 @@ def test_a_picture_shows_the_cause(options: str, tmp_path: Path, capsys: pytest.
     run(f"{options} --picture {tmp_path}/picture.svg", capsys)
     texts = {element.text for element in ElementTree.parse(tmp_path / "picture.svg").iter()}
     assert texts & {"✗ z0", "quorum 2"}
+
+
+@pytest.mark.thorough  # it starts a new interpreter
+def test_a_question_about_a_deployment_loads_no_prover_of_the_code() -> None:
+    code = "import sys, raftproof.cli; raftproof.cli.main(['prove', 'quorum', '--servers', '3']); print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    assert {"raftproof.prove.code", "raftproof.prove.liveness", "raftimpl.node", "structlog"}.isdisjoint(loaded)

@@ -118,6 +118,19 @@ def test_assumptions_are_summarized_and_verbose_has_them_all(subject: str, capsy
     assert len(json.loads(run_on_screen(f"prove {subject} --json -", capsys)[1])["assumptions"]) == full.count("\n- ")
 
 
+@pytest.mark.usefixtures("provers")
+@pytest.mark.parametrize("subject", ["raft", "election-safety", "election-safety --mutant forget-log", "reads"])
+def test_every_proof_about_raft_says_that_disks_must_survive(subject: str, capsys: Capture) -> None:
+    for options in ("", "--verbose", "--json -"):
+        assert "no server loses its disk" in words(run_on_screen(f"prove {subject} {options}", capsys)[1]).lower()
+
+
+@pytest.mark.usefixtures("provers")
+def test_liveness_of_changed_rules_says_how_to_check_their_safety(capsys: Capture) -> None:
+    _, out = run_on_screen("prove liveness --mutant forget-log", capsys)
+    assert "(to check this, run raftproof prove code --mutant forget-log)" in words(out)
+
+
 def test_the_quick_results_are_printed_before_the_code_is_proved(provers: FakeProvers, capsys: Capture) -> None:
     printed: list[str] = []
     provers.before_theorem = lambda name: printed.append(capsys.readouterr().out if name == "Start" else "")
@@ -147,9 +160,11 @@ def test_ctrl_c_keeps_the_finished_theorems(
     assert "k-1 failures" in out
     assert provers.asked[-1] in last_screen(out)
     assert "PROVED" not in out
-    assert verdict_paragraph(out).startswith("INCONCLUSIVE: interrupted; not proved: ")
+    assert verdict_paragraph(out).startswith("INCONCLUSIVE: the run was interrupted before it finished ")
+    assert verdict_paragraph(out).endswith("run the command again.")
     found = json.loads((tmp_path / "proof.json").read_text())
     assert (found["verdict"], found["interrupted"], found["unfinished"][0]) == ("inconclusive", True, theorem)
+    assert found["open_conditions"][0] in verdict_paragraph(out)
     assert [finished["name"] for finished in found["theorems"]] == provers.asked
 
 
@@ -208,7 +223,7 @@ def test_one_real_ctrl_c_keeps_the_quorum_theorems() -> None:
         out = process.stdout.read()
     assert process.returncode == 3
     assert "k-1 failures" in out
-    assert verdict_paragraph(out).startswith("INCONCLUSIVE: interrupted; not proved: Code (")
+    assert verdict_paragraph(out).startswith("INCONCLUSIVE: the run was interrupted before it finished Code (")
 
 
 # One property

@@ -14,7 +14,8 @@ from raftproof.cli.main import main
 
 def printed_script(options: str) -> str:
     with redirect_stdout(io.StringIO()) as report:
-        assert main(["prove", "quorum", "--no-joint", "--verbose", *shlex.split(options)]) == 0
+        code = main(["prove", "quorum", "--no-joint", "--verbose", *shlex.split(options)])
+    assert code == (3 if report.getvalue().startswith("INCONCLUSIVE: by default, older etcd") else 0)
     [script] = re.findall(r"^The commands.*\n((?:  .*\n)+)", report.getvalue(), re.M)
     return dedent(script)
 

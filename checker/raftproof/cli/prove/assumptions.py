@@ -6,9 +6,12 @@ from raftproof.prove.code.assumptions import ASSUMPTIONS as CODE_ASSUMPTIONS
 from raftproof.prove.liveness.assumptions import ASSUMPTIONS as LIVENESS_ASSUMPTIONS
 from raftproof.prove.liveness.assumptions import SCOPE as LIVENESS_SCOPE
 from raftproof.prove.liveness.assumptions import TIMING_MARGIN
+from raftproof.wording import sentence
 from raftproof.wrapping import wrapped
 
 CRASH_FAULTS = "each voter has one vote, and servers may crash, but are not Byzantine"
+
+DISKS = "no server loses its disk"
 
 PREMISES = {
     "quorum": CRASH_FAULTS,
@@ -43,6 +46,8 @@ def assumptions_of(premise: str, subjects: Collection[str]) -> dict[str, list[st
     assumptions = {"Assumed": [premise]}
     if "code" in subjects or "liveness" in subjects:
         assumptions["Assumed"] += [f"{name}: {text}" for name, text in CODE_ASSUMPTIONS.items()]
+    elif "raft" in subjects:
+        assumptions["Assumed"].append(f"disks: {DISKS}")
     if "liveness" in subjects:
         texts = [f"{assumption.name}: {assumption.text}" for assumption in LIVENESS_ASSUMPTIONS]
         assumptions["Assumed for liveness"] = texts
@@ -59,8 +64,8 @@ def scope_lines(premise: str, subjects: list[str], verbose: bool) -> list[str]:
         if "liveness" in subjects:
             lines += wrapped(LIVENESS_SCOPE)
     else:
-        is_about_code = subjects[-1] in ("code", "liveness")
-        lines += wrapped(f"Assumed: {premise}. {CODE_SUMMARY}." if is_about_code else f"Assumed: {premise}.")
+        summary = {"quorum": "", "raft": sentence(DISKS)}.get(subjects[-1], f"{CODE_SUMMARY}.")
+        lines += wrapped(f"Assumed: {premise}. {summary}")
         if "liveness" in subjects:
             lines += wrapped(f"Assumed for liveness: {LIVENESS_SUMMARY}.")
     if subjects[-1] in NOT_COVERED:

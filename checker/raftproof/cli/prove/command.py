@@ -11,12 +11,13 @@ import typer
 
 from raftimpl.core.raft import Raft
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
+from raftproof.cli.prove.document import ProofReport
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.properties import SUBJECTS, PropertyReporter, plan_property, provable_names, resolve_name
-from raftproof.cli.prove.report import ProofReport, Reporter
+from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import (
     CustomQuorumStage,
     ProofRun,
@@ -28,7 +29,7 @@ from raftproof.cli.prove.stages import (
 )
 from raftproof.errors import UsageError
 from raftproof.files import require_writable
-from raftproof.prove import CodeOptions, TheoremResult, check_quorum_rule
+from raftproof.prove import CodeOptions, RuleResult, check_quorum_rule
 from raftproof.prove.code import theorems as code
 from raftproof.prove.code.quorums import with_quorum_rules
 from raftproof.prove.liveness import theorems as liveness
@@ -92,12 +93,12 @@ class QuorumRules(NamedTuple):
         for rule in filter(names_servers, (self.election_rule, self.commit_rule)):
             raise UsageError(f"invalid rule {rule!r}: expected a formula in n, because the proof is for every size")
 
-    def prove_overlap(self) -> list[TheoremResult]:
-        """Return the theorems of `prove quorum` about the given rules. Raises UsageError."""
+    def prove_overlap(self) -> RuleResult:
+        """Return the result of `prove quorum` for the given rules. Raises UsageError."""
         result = check_quorum_rule(**self._asdict())
         if result.verdict == "vacuous":
             raise UsageError("invalid quorum rules: no cluster has both quorums; expected sizes of at most n")
-        return list(result.outcomes)
+        return result
 
     def applied_to(self, variant: str | None) -> type[Raft]:
         """Return the class of a variant with these quorums. Raises UsageError."""
@@ -183,7 +184,7 @@ def prove(
     report = prove_and_export(partial(run_on_workers, reporter, workers, ray, json), smtlib)
     write_document("proof", report.document, json)
     print_text(report.text, json)
-    return EXIT_CODES[report.verdict]
+    return exit_code(report.conclusion)
 
 
 def refuse_ignored(

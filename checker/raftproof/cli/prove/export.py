@@ -4,7 +4,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from raftproof.cli import options as o
-from raftproof.cli.prove.report import ProofReport
+from raftproof.cli.prove.document import ProofReport
 from raftproof.files import require_directory
 from raftproof.prove import collect_queries
 from raftproof.wording import counted, listed_briefly
@@ -30,8 +30,8 @@ def prove_and_export(prove: Callable[[], ProofReport], directory: Path | None) -
     lines = [report.text, "", f"SMT-LIB: wrote {queries} in {counted(len(files), 'file')} to the folder {directory}."]
     if other_files:
         lines.append(f"The directory also contains {counted(len(other_files), '.smt2 file')} from before this run.")
-    if report.verdict != "proved":
-        lines.append(f"The verdict is {report.verdict}, so the exported queries are not a complete proof.")
+    if not report.conclusion.is_positive:
+        lines.append(f"The verdict is {report.conclusion.verdict}, so the exported queries are not a complete proof.")
     if without_queries:
         names = listed_briefly(without_queries)
         lines += wrapped(f"Another solver cannot confirm the theorems that needed no query: {names}.")
@@ -39,4 +39,4 @@ def prove_and_export(prove: Callable[[], ProofReport], directory: Path | None) -
         "files": [{"theorem": file.theorem, "path": str(file.path), "queries": file.queries} for file in files],
         "proved_without_queries": without_queries,
     }
-    return ProofReport(report.verdict, report.document | {"smtlib": summary}, "\n".join(lines))
+    return ProofReport(report.conclusion, report.document | {"smtlib": summary}, "\n".join(lines))

@@ -5,8 +5,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from raftproof.cli.prove.assumptions import CRASH_FAULTS, LIVENESS_SUMMARY, PREMISES, scope_lines
-from raftproof.cli.prove.report import INDENT, SYMBOLS, Reporter
+from raftproof.cli.prove.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
+from raftproof.cli.prove.document import SYMBOLS
+from raftproof.cli.prove.report import INDENT, Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.code import theorems as code
@@ -15,10 +16,11 @@ from raftproof.prove.export.notation import formula_text
 from raftproof.prove.liveness import theorems as liveness
 from raftproof.prove.liveness.logic import Lemma, RunFact
 from raftproof.prove.quorum import theorems as quorum
+from raftproof.prove.results import describe_missing_proofs
 from raftproof.prove.safety.dependencies import PropositionId, dependencies_of, propositions_of, restrict
 from raftproof.prove.safety.portfolio import Certificate, load_certificate
 from raftproof.raft.suite import SUITE
-from raftproof.verdict import Verdict
+from raftproof.verdict import Conclusion, Verdict
 from raftproof.wording import counted
 from raftproof.wrapping import SCREEN_LINES, wrapped
 from raftspec.proof import RAFT
@@ -156,17 +158,21 @@ class PropertyReporter(Reporter):
         self._own_stages = [stage for stage in run.stages if stage.subject != "code"]
 
     @property
-    def verdict(self) -> Verdict:
-        """A failed lemma or step shows that the argument is broken, not that the property is false."""
-        is_own_theorem = self._property.subject == "quorum"
-        return "inconclusive" if self.run.verdict == "refuted" and not is_own_theorem else self.run.verdict
+    def conclusion(self) -> Conclusion:
+        run = self.run.conclusion
+        claim = f"{self._property.name}{self._proved_for()}"
+        if run.verdict == "refuted" and self._property.subject != "quorum":
+            # A failed lemma or step shows that the argument is broken, not that the property is false.
+            return Conclusion(claim, "inconclusive", (describe_missing_proofs(self.run.outcomes),))
+        # The run's partial claim is dropped, because its stages contain only the theorems that this property needs.
+        return Conclusion(claim, run.outcome, run.open_conditions)
 
     @property
     def premise(self) -> str:
         if self._property.subject != "liveness":
             return CRASH_FAULTS
         if self.run.variant:
-            return PREMISES["liveness"]
+            return super().premise
         return "the code is safe and satisfies the step lemmas (raftproof prove proves both for the core)"
 
     @property
@@ -215,11 +221,11 @@ class PropertyReporter(Reporter):
     def scope_lines(self) -> list[str]:
         if self._property.subject == "raft" and not self.run.variant:
             return wrapped(
-                "This proof is about the specification, where servers may crash but are not Byzantine. To prove that "
-                "the Python code follows it, run raftproof prove code."
+                f"This proof is about the specification, where servers may crash but are not Byzantine, and {DISKS}. "
+                "To prove that the Python code follows it, run raftproof prove code."
             )
         if self._property.subject == "liveness" and not self.verbose:
-            return wrapped(f"Assumed: {self.premise}; {LIVENESS_SUMMARY}. Add --verbose for all assumptions.")
+            return wrapped(f"Assumed: {self.premise}; {DISKS}; {LIVENESS_SUMMARY}. Add --verbose for all assumptions.")
         return scope_lines(self.premise, self.subjects, self.verbose)
 
     def check_options(self) -> list[str]:
@@ -231,15 +237,16 @@ class PropertyReporter(Reporter):
         name = self._property.name
         rules = self.run.variant
         if self.verdict == "proved":
-            return f"PROVED: {name}{self._proved_for()}."
+            caveat = ", under these assumptions" if self._property.subject == "liveness" else ""
+            return f"PROVED: {self.conclusion.claim}{caveat}."
         if self.verdict == "refuted":
             return f"REFUTED: {name}."
         if self.refutation:
             theorem = theorem_phrase(self.run.outcomes[-1].name)
             reason = "leaves the specification" if self.verdict == "deviates" else f"contradicts {theorem}"
             return f"{self.verdict.upper()}: {name} is not proved for {self.rules}, because the step above {reason}."
-        reason = self.open_theorems_text().replace("not proved:", "still open:")
-        return f"INCONCLUSIVE: {name} is not proved{f' for {rules}' if rules else ''}; {reason}."
+        subject = f"{name} is not proved for {rules}" if rules else f"{name} is not proved"
+        return f"INCONCLUSIVE: {subject}, because {self.open_conditions_text()}"
 
     def _proved_for(self) -> str:
         rules = self.run.variant
@@ -247,7 +254,7 @@ class PropertyReporter(Reporter):
             follows = f", and {rules} follows the specification" if rules else ""
             return f" holds in the specification for every cluster size{follows}"
         if self._property.subject == "liveness":
-            return f" for {rules}, under these assumptions" if rules else ", under these assumptions"
+            return f" holds for {self.rules}"
         return ""
 
     def document(self) -> dict[str, Any]:

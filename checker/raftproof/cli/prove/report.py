@@ -1,36 +1,32 @@
 """The report of `raftproof prove`. Its parts are printed while the proof runs, and the verdict comes last."""
 
-from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+import shlex
+from collections.abc import Sequence
+from typing import Any
 
 import z3
 
 from raftproof.cli.prove.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
+from raftproof.cli.prove.document import SYMBOLS, ProofReport, proof_document
 from raftproof.cli.prove.refutation import advice_lines, refutation_document, refutation_lines
-from raftproof.cli.prove.stages import ProofRun, ProofStage, RulesStage, Subject
+from raftproof.cli.prove.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftproof.prove import CodeProof, TheoremResult
 from raftproof.prove.code.replay import Refutation
 from raftproof.prove.code.theorems import theorem_phrase
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft.rules import variant_options
-from raftproof.verdict import Verdict
-from raftproof.wording import counted, listed, listed_briefly
+from raftproof.verdict import Conclusion, Verdict
+from raftproof.wording import counted, listed
 from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.proof import RAFT
 
-SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive": "?"}
-
 INDENT = " " * 4
 
-TITLES = {"quorum": "Quorums", "raft": "Specification", "code": "Code", "liveness": "Liveness"}
-
-CLAIMS = {
-    "quorum": "majorities overlap in clusters of every size",
+SHORT_CLAIMS = {
     "raft": "safe for any number of servers, terms and entries",
     "code": "every step of {rules} follows the specification",
-    "liveness": "a live quorum elects a leader and answers all requests",
 }
-"""What a stage has shown if all its theorems are proved."""
+"""The words that follow the title of a proved stage, where they differ from the stage's claim."""
 
 HIGHLIGHTS = {
     "quorum": (TWO_QUORUMS_SHARE_A_SERVER, "2k+1 servers survive k failures", "2k servers survive k-1 failures"),
@@ -53,27 +49,6 @@ MAIN_THEOREMS = {
 """The theorems that a run of one subject names. The other theorems are steps of the proof."""
 
 
-class ProofReport(NamedTuple):
-    """A verdict, with its report as JSON values and as text."""
-
-    verdict: Verdict
-    document: dict[str, Any]
-    text: str
-
-
-def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[TheoremResult], **more: Any) -> dict[str, Any]:
-    """Return the fields that all reports of proofs have, and `more`."""
-    theorems = [outcome.to_dict() for outcome in outcomes]
-    return {
-        "solver": f"Z3 {z3.get_version_string()}",
-        "what": subject,
-        "verdict": verdict,
-        "seconds": round(sum(theorem["seconds"] for theorem in theorems), 3),
-        "theorems": theorems,
-        **more,
-    }
-
-
 def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose: bool = False) -> ProofReport:
     """Return the whole report on theorems that are already decided."""
     stage = ProofStage(subject, [outcome.name for outcome in outcomes])
@@ -93,12 +68,19 @@ class Reporter:
         self.verbose = verbose
 
     @property
+    def conclusion(self) -> Conclusion:
+        return self.run.conclusion
+
+    @property
     def verdict(self) -> Verdict:
-        return self.run.verdict
+        return self.conclusion.verdict
 
     @property
     def premise(self) -> str:
         """The assumption that links this run to the other proofs."""
+        if self.run.variant and "liveness" in self.subjects and "code" not in self.subjects:
+            command = shlex.join(["raftproof", "prove", "code", *variant_options(self.run.variant)])
+            return f"the rules refine the specification (to check this, run {command})"
         return PREMISES.get(self.run.subject, CRASH_FAULTS)
 
     @property
@@ -138,7 +120,7 @@ class Reporter:
         title = f"{SYMBOLS[stage.verdict]} {TITLES[stage.subject]}"
         count = counted(len(stage.theorems), "theorem")
         if stage.verdict == "proved":
-            claim = CLAIMS[stage.subject].format(rules=self.rules)
+            claim = SHORT_CLAIMS.get(stage.subject, stage.claim).format(rules=self.rules)
             lines = wrapped(f"{title}: {claim} ({count})", rest=INDENT)
             return lines if self.verbose else [*lines, *self._main_theorem_lines(stage)]
         proved = [outcome.name for outcome in stage.outcomes if outcome.verdict == "proved"]
@@ -165,7 +147,7 @@ class Reporter:
         if self.verdict == "proved" or (self.verbose and not lines):
             lines += ["", *self._extension_lines(), *self.scope_lines()]
         lines += ["", *wrapped(self.verdict_text())]
-        return ProofReport(self.verdict, self.document(), "\n".join(lines))
+        return ProofReport(self.conclusion, self.document(), "\n".join(lines))
 
     def scope_lines(self) -> list[str]:
         lines = scope_lines(self.premise, self.subjects, self.verbose)
@@ -181,7 +163,7 @@ class Reporter:
             seconds = sum(outcome.seconds for outcome in outcomes)
             return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
         if self.verdict == "inconclusive":
-            return f"INCONCLUSIVE: {self.open_theorems_text()}."
+            return f"INCONCLUSIVE: {self.open_conditions_text()}"
         names = [outcome.name for outcome in outcomes if outcome.verdict == self.verdict]
         failure = listed(names)
         if self.refutation:
@@ -191,17 +173,15 @@ class Reporter:
             return f"DEVIATES: {failure}. The proof does not apply to the changed rules."
         return f"REFUTED: {failure}."
 
-    def open_theorems_text(self) -> str:
-        """Say what is not proved, and whether Ctrl-C is the reason."""
-        failed = [outcome.name for outcome in self.run.outcomes if outcome.verdict != "proved"]
-        if not self.run.is_interrupted:
-            return f"not proved: {listed_briefly(failed)}"
-        parts = [listed_briefly(failed)] if failed else []
-        for stage in self.run.stages:
-            if stage.unfinished:
-                count = counted(len(stage.theorems), "theorem")
-                parts.append(f"{TITLES[stage.subject]} ({len(stage.unfinished)} of {count} left)")
-        return f"interrupted; not proved: {', '.join(parts)}" if parts else "interrupted after the last theorem"
+    def open_conditions_text(self) -> str:
+        """Return the open conditions, and a sentence that says what to run next."""
+        advice = "To try another solver, export the queries with --smtlib DIR."
+        if self.run.is_interrupted:
+            advice = "To finish the proof, run the command again."
+        elif self.run.variant:
+            command = shlex.join(["raftproof", "check", *self.check_options()])
+            advice = f"To search for a violation instead, run `{command}`."
+        return f"{'; '.join(self.conclusion.open_conditions)}. {advice}"
 
     def _counterexample_lines(self) -> list[str]:
         lines = []
@@ -249,4 +229,4 @@ class Reporter:
         if any(isinstance(stage, RulesStage) for stage in self.run.stages):
             refutation = self.refutation and refutation_document(self.refutation)
             more |= {"rules": self.run.variant, **self._code_facts(), "refutation": refutation}
-        return proof_document(self.run.subject, self.verdict, self.run.outcomes, **more)
+        return proof_document(self.run.subject, self.conclusion, self.run.outcomes, **more)

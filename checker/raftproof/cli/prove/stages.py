@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Literal
@@ -11,15 +11,17 @@ from typing import Literal
 from raftimpl.core.raft import Raft
 from raftproof.cli.progress import status_on_stderr
 from raftproof.files import write_file
-from raftproof.prove import CodeOptions, TheoremResult, prove_raft, verdict_of
+from raftproof.prove import CodeOptions, RuleResult, TheoremResult, conclusion_of, prove_raft
 from raftproof.prove.code import theorems as code
 from raftproof.prove.liveness import theorems as liveness
 from raftproof.prove.queries import Theorem
+from raftproof.prove.results import describe_unattempted
 from raftproof.prove.safety import induction
 from raftproof.prove.safety.portfolio import Certificate, certificate_document
 from raftproof.report.json_text import json_text
 from raftproof.tasks import Tasks
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion
+from raftproof.wording import counted, listed
 from raftspec.logic import Specification
 
 Subject = Literal["quorum", "raft", "code", "liveness"]
@@ -28,9 +30,19 @@ OnResult = Callable[[TheoremResult], None]
 
 PROVERS_OF_RULES = {"code": code.prove_theorem, "liveness": liveness.prove_theorem}
 
+TITLES = {"quorum": "Quorums", "raft": "Specification", "code": "Code", "liveness": "Liveness"}
+
+CLAIMS = {
+    "quorum": "majorities overlap in clusters of every size",
+    "raft": induction.CLAIM,
+    "code": code.CLAIM,
+    "liveness": liveness.CLAIM,
+}
+"""What a stage has shown if all its theorems are proved."""
+
 
 @dataclass
-class ProofStage:
+class ProofStage(BaseResult):
     """The theorems about one subject.
 
     Attributes:
@@ -47,9 +59,18 @@ class ProofStage:
         return self.theorems[len(self.outcomes) :]
 
     @property
-    def verdict(self) -> Verdict:
-        verdict = verdict_of(self.outcomes)
-        return "inconclusive" if verdict == "proved" and self.unfinished else verdict
+    def claim(self) -> str:
+        return CLAIMS[self.subject]
+
+    @property
+    def other_conditions(self) -> tuple[str, ...]:
+        """The conditions that are open although every theorem of this stage is proved."""
+        return ()
+
+    @property
+    def conclusion(self) -> Conclusion:
+        unattempted = describe_unattempted(len(self.outcomes), len(self.theorems))
+        return conclusion_of(self.claim, self.outcomes, *unattempted, *self.other_conditions)
 
     @property
     def ends_the_run(self) -> bool:
@@ -79,16 +100,26 @@ class QuorumStage(ProofStage):
 class CustomQuorumStage(ProofStage):
     """The overlap of user-defined quorums. Which theorems these need is known only when they are proved."""
 
-    def __init__(self, prove_overlap: Callable[[], Sequence[TheoremResult]]) -> None:
+    def __init__(self, prove_overlap: Callable[[], RuleResult]) -> None:
         super().__init__("quorum", ["Quorum overlap"])
         self._prove_overlap = prove_overlap
+        self._result: RuleResult | None = None
+
+    @property
+    def claim(self) -> str:
+        return "the given quorums overlap in clusters of every size"
+
+    @property
+    def other_conditions(self) -> tuple[str, ...]:
+        return self._result.conclusion.open_conditions if self._result else ()
 
     @property
     def ends_the_run(self) -> bool:
         return self.verdict != "proved"
 
     def prove(self, tasks: Tasks, on_result: OnResult) -> None:
-        outcomes = self._prove_overlap()
+        self._result = self._prove_overlap()
+        outcomes = self._result.outcomes
         self.theorems = [outcome.name for outcome in outcomes]
         for outcome in outcomes:
             self._record(on_result, outcome)
@@ -131,7 +162,7 @@ class RulesStage(ProofStage):
 
     @property
     def proof(self) -> code.CodeProof:
-        return code.CodeProof(tuple(self._results), len(self.theorems))
+        return code.CodeProof(tuple(self._results), len(self.theorems), self.claim)
 
     @property
     def ends_the_run(self) -> bool:
@@ -152,7 +183,7 @@ class RulesStage(ProofStage):
 
 
 @dataclass
-class ProofRun:
+class ProofRun(BaseResult):
     """All stages of a command.
 
     Attributes:
@@ -181,6 +212,20 @@ class ProofRun:
         return {stage.subject: stage.proof for stage in self.stages if isinstance(stage, RulesStage) and stage.outcomes}
 
     @property
-    def verdict(self) -> Verdict:
-        verdict = verdict_of(self.outcomes)
-        return "inconclusive" if verdict == "proved" and (self.unfinished or self.is_interrupted) else verdict
+    def conclusion(self) -> Conclusion:
+        conditions = [condition for stage in self.stages for condition in stage.other_conditions]
+        unfinished = listed(
+            [
+                f"{TITLES[stage.subject]} ({len(stage.unfinished)} of {counted(len(stage.theorems), 'theorem')} left)"
+                for stage in self.stages
+                if stage.unfinished
+            ]
+        )
+        ending = "was interrupted" if self.is_interrupted else "has ended"
+        if unfinished:
+            conditions.append(f"the run {ending} before it finished {unfinished}")
+        elif self.is_interrupted:
+            conditions.append("the run was interrupted after the last theorem")
+        conclusion = conclusion_of("; ".join(stage.claim for stage in self.stages), self.outcomes, *conditions)
+        proved = [stage.claim for stage in self.stages if stage.conclusion.is_positive]
+        return replace(conclusion, partial_claim="; ".join(proved))

@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import Annotated, Any
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
+from raftproof.cli.prove.document import ProofReport
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.cli.prove.report import ProofReport, theorems_report
+from raftproof.cli.prove_quorum.conditions import unknown_zone_conditions
 from raftproof.cli.prove_quorum.report import (
     add_input_notes,
     deployment_report,
@@ -48,23 +49,24 @@ COMMIT_RULE = RULES.option("RULE", "The quorum rule for commits.")
 READ_RULE = RULES.option(
     "RULE", "The quorum rule for reads, in a store whose clients read from several servers and use the newest value."
 )
-WRITE_RULE = RULES.option("RULE", "The quorum rule for writes in a store without elections, such as Aurora.")
-FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of a fast quorum, as in Fast Paxos.")
+WRITE_RULE = RULES.option(
+    "RULE", "The quorum rule for writes in a store without elections, such as Aurora. Implies --fixed-members."
+)
+FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of a fast quorum, as in Fast Paxos. Implies --fixed-members.")
 BYZANTINE = EVERY_SIZE.option(
     "FORMULA",
     "The number of servers that may be Byzantine, such as (n-1)//3. Any two quorums must then share a server that "
-    "is not Byzantine.",
+    "is not Byzantine. Implies --fixed-members.",
 )
 FIXED_MEMBERS = EVERY_SIZE.flag("Assume that the membership never changes.", "--fixed-members")
 SIZE = SERVERS.option(
     "N",
-    "The servers, as a count (5), as a list of names or addresses (a,b,c), or as a file from `etcdctl member list "
-    "-w json`.",
+    "The servers, as a count (5), as a list of names or addresses (a,b,c), or as a file from `etcdctl member list`.",
 )
 ZONES = SERVERS.option(
     "ZONES",
-    "The servers in each zone, as counts (2,2,1 or east=2,west=1), as names (east=a+b,west=c), or as a file from "
-    "`kubectl get nodes -o json`.",
+    "The servers in each zone, as counts (2,2,1 or east=2,west=1), as names (east=a+b,west=c or g1=1+2,g2=3+4), or as "
+    "a file from `kubectl get nodes -o json`.",
 )
 WEIGHTS = SERVERS.option(
     "W,W,...",
@@ -75,7 +77,7 @@ WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but 
 LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
 DOWN = FAILURES.option(
     "SERVERS",
-    "Servers or zones that have failed, such as s0,s1. Also accepts a file from `etcdctl endpoint health -w json`.",
+    "Servers or zones that have failed, such as s0,s1. Also accepts a file from `etcdctl endpoint health` or `status`.",
 )
 SURVIVE = FAILURES.option(
     "LOSS",
@@ -107,7 +109,9 @@ TO = CHANGE.option(
 TO_RULE = CHANGE.option("RULE", "Plan how to switch to this quorum rule, for both elections and commits.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag(
-    "Plan membership changes one server at a time, like etcd, without joint consensus.", "--no-joint"
+    "Plan for etcd: change one server at a time, without joint consensus. If etcd may refuse the plan, the verdict is "
+    "inconclusive.",
+    "--no-joint",
 )
 TEMPORARY = CHANGE.option(
     "ZONES",
@@ -174,8 +178,9 @@ def prove_quorum(
     form REGION/ZONE or REGION/ZONE/RACK. For example, eu/west=2,us/east=1 puts two servers in the zone "west" of the
     region "eu", and one in the zone "east" of the region "us".
 
-    To describe a real cluster, save the JSON output of etcdctl or kubectl, and pass the file to --servers, --zones or
-    --down (which marks servers as already failed). Pass - to read standard input.
+    To describe a real cluster, save the output of `etcdctl member list` and pass the file to --servers. Add the output
+    of `etcdctl endpoint health` or `endpoint status` with --down, and that of `kubectl get nodes -o json` with --zones.
+    The output of etcdctl may be text, a table or JSON. Pass - to read standard input.
 
     With --replace or --to, the command plans how to change a deployment: it finds a safe sequence of membership
     changes, or proves that there is none. Add --verbose to get the plan as a script of etcdctl commands.
@@ -200,7 +205,7 @@ def prove_quorum(
       0  proved: quorums overlap, and the deployment survives the failures that you asked about
       1  refuted: the report shows a counterexample
       2  invalid options or input files
-      3  inconclusive: the search gave up, or Ctrl-C
+      3  inconclusive: the search gave up, Ctrl-C, or a condition is open, such as an unchecked member or an alarm
       4  vacuous: the rule is safe only because no quorum can ever form
 
     Examples:
@@ -227,12 +232,16 @@ def prove_quorum(
         report = prove_and_export(partial(answer, rules, given, verbose), smtlib)
     write_document("proof", report.document, json)
     print_text(keep_verdict_on_screen(report.text) if rules or given else report.text, json)
-    return EXIT_CODES[report.verdict]
+    return exit_code(report.conclusion)
 
 
 def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> ProofReport:
     """Answer the question on the command line. Both mappings contain only the given options. Raises UsageError."""
     if not (rules or options):
+        from raftproof.cli.prove.report import (
+            theorems_report,
+        )  # it loads all provers, which other questions do not need
+
         return theorems_report("quorum", prove_quorums(), verbose)
     question = question_of(rules, options)
     for name in options:
@@ -261,9 +270,10 @@ def answer_deployment(start: Deployment, options: Mapping[str, Any], verbose: bo
     # A rule that never has a quorum is reported as vacuous, not as intolerant of failures.
     has_quorums = all(system.is_quorum(start.servers) for system in start.quorums.values())
     result = check_deployment(start, options.get("survive", ["server"] if has_quorums else []), of_servers, of_zones)
+    result = replace(result, cluster_conditions=options.get("conditions", ()))
     if "picture" in options:
         write_file(options["picture"], deployment_picture(result))
-    return deployment_report(result, options.get("conditions", ()), verbose)
+    return deployment_report(result, verbose)
 
 
 def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any], verbose: bool) -> ProofReport:
@@ -278,9 +288,14 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
     # An operator with a failed server or a real cluster must act, even if no plan is as good as asked.
     weaker = None
     if (start.down or start.members) and result.verdict == "refuted":
-        weaker = next((each for each in map(plan, (None, ["server"], ())) if each.verdict == "proved"), None)
+        fallbacks = map(plan, (None, ["server"], ()))
+        weaker = next((fallback for fallback in fallbacks if fallback.search_conclusion.is_positive), None)
+    conditions = tuple(options.get("conditions", ()))
+    if any(loss.includes_domains for loss in result.survive):
+        conditions += unknown_zone_conditions(end, options.get("unknown_zone"))
+    result = replace(result, cluster_conditions=conditions)
     if "picture" in options:
-        write_file(options["picture"], plan_picture(weaker or result))
+        write_file(options["picture"], plan_picture(result, weaker))
     return plan_report(result, weaker, verbose)
 
 

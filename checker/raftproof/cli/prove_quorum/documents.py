@@ -1,35 +1,40 @@
-"""Parse the output of `etcdctl member list`, `etcdctl endpoint health` and `kubectl get nodes`.
+"""Parse the output of `etcdctl member list`, `endpoint health` and `endpoint status`, and of `kubectl get nodes`.
 
 A file may contain several outputs in any order, mixed with the messages that these tools write to standard error.
+`pasted` separates the outputs, and converts text and tables to the JSON that this module reads.
 """
 
 import json
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Annotated, Any
 
 import msgspec
 
+from raftproof.cli.prove_quorum.pasted import EXPECTED, PastedText
 from raftproof.errors import UsageError
 from raftproof.wording import printable
 
-EXPECTED = (
-    "expected the output of `etcdctl member list -w json`, `etcdctl endpoint health -w json` "
-    "or `kubectl get nodes -o json`"
-)
+ZONE_LABEL = "topology.kubernetes.io/zone"
+REGION_LABEL = "topology.kubernetes.io/region"
 
-HARMLESS_LINE = re.compile(
-    r"Error: +unhealthy cluster|command terminated with exit code|Default(ed|ing) container|Unable to use a TTY"
-    r"|(?i:warning)|[IWE]\d{4} \d\d:|\d{4}[-/]\d\d[-/]\d\d[ T]"
-)
-"""Log lines. Any other message may mean that one of several commands has failed, so it must not be skipped."""
-
-HEALTH_LINE = re.compile(r"(\S+) is (healthy|unhealthy): (.*)")
-NEXT_LINE = re.compile(r"\S[^\r\n]*")
-MAX_QUOTED_CHARACTERS = 80
+NO_LEADER = "etcdserver: no leader"
+STATUS_ALARM = re.compile(r"(?:memberID: ?\d+ +)?alarm: ?(\w+)")
 
 Url = Annotated[str, msgspec.Meta(pattern=r"^[!-~]+\Z")]
+
+
+def hexadecimal(etcd_id: int | str) -> str:
+    """Return an id as etcdctl's tables show it, or "" for the id 0. In JSON, only --hex prints ids as strings."""
+    digits = f"{etcd_id:x}" if isinstance(etcd_id, int) else etcd_id.lower().removeprefix("0x")
+    return digits.lstrip("0")
+
+
+class ResponseHeader(msgspec.Struct):
+    """The cluster and the member that have answered a request."""
+
+    cluster_id: int | str = 0
+    member_id: int | str = 0
 
 
 class ListedMember(msgspec.Struct):
@@ -39,7 +44,7 @@ class ListedMember(msgspec.Struct):
     name: str = ""
     peer_urls: tuple[Url, ...] | None = msgspec.field(name="peerURLs", default=None)
     client_urls: tuple[Url, ...] | None = msgspec.field(name="clientURLs", default=None)
-    is_learner: bool = msgspec.field(name="isLearner", default=False)
+    is_learner: bool | None = msgspec.field(name="isLearner", default=None)
 
     def __post_init__(self) -> None:
         if not re.fullmatch("[0-9a-f]{1,16}", self.hex_id):
@@ -47,17 +52,18 @@ class ListedMember(msgspec.Struct):
 
     @property
     def hex_id(self) -> str:
-        return f"{self.id:x}" if isinstance(self.id, int) else self.id.lower().removeprefix("0x").lstrip("0")
+        return hexadecimal(self.id)
 
 
 class MemberListing(msgspec.Struct):
     """The output of `member list`."""
 
     members: list[ListedMember]
+    header: ResponseHeader = msgspec.field(default_factory=ResponseHeader)
 
 
 class EndpointHealth(msgspec.Struct):
-    """An entry of `endpoint health`."""
+    """An entry of `endpoint health`, or an endpoint whose status could not be read."""
 
     endpoint: Url
     health: bool
@@ -68,13 +74,60 @@ class EndpointHealth(msgspec.Struct):
         return "not supported for learner" in self.error
 
     @property
-    def has_alarm(self) -> bool:
-        return self.error.startswith("Active Alarm")
+    def alarms(self) -> list[str]:
+        """The names of the active alarms, such as NOSPACE."""
+        _, has_alarm, names = self.error.partition("Active Alarm")
+        return (re.findall("[A-Z]{2,}", names) or ["UNKNOWN"]) if has_alarm else []
 
     @property
     def is_running(self) -> bool:
         """Whether the server answered. Learners refuse the check, and one alarm makes every member unhealthy."""
-        return self.health or self.is_learner or self.has_alarm
+        return self.health or self.is_learner or bool(self.alarms)
+
+
+class MemberStatus(msgspec.Struct, rename="camel"):
+    """What a member says about itself.
+
+    Attributes:
+        leader: The id of the leader, or 0 if the member knows no leader. It is None for a follower in etcdctl's text
+            and tables, which do not say whom a member follows.
+    """
+
+    header: ResponseHeader
+    version: str = ""
+    leader: int | str | None = 0
+    term: int | str = msgspec.field(name="raftTerm", default=0)
+    is_learner: bool = False
+    errors: list[str] = []
+
+    def __post_init__(self) -> None:
+        if not self.member_id:
+            raise ValueError("expected a member_id in the header")
+
+    @property
+    def member_id(self) -> str:
+        return hexadecimal(self.header.member_id)
+
+    @property
+    def leader_id(self) -> str:
+        return hexadecimal(self.leader or 0)
+
+    @property
+    def has_no_leader(self) -> bool:
+        return (self.leader is not None and not self.leader_id) or any(NO_LEADER in error for error in self.errors)
+
+    @property
+    def other_errors(self) -> list[str]:
+        """The errors that are neither an alarm nor the lack of a leader."""
+        remainders = (STATUS_ALARM.sub("", error).replace(NO_LEADER, "").strip(", ") for error in self.errors)
+        return list(filter(None, remainders))
+
+
+class EndpointStatus(msgspec.Struct, rename="pascal"):
+    """An entry of `endpoint status`."""
+
+    endpoint: Url
+    status: MemberStatus
 
 
 class NodeMetadata(msgspec.Struct):
@@ -135,18 +188,60 @@ class NodeListing(msgspec.Struct):
 
 @dataclass
 class ClusterDocuments:
-    """The contents of all input files. A later entry for an endpoint or a node replaces an earlier entry."""
+    """The contents of all input files. A later entry for a node replaces an earlier entry.
+
+    Attributes:
+        headers: The headers of the member lists. Only JSON has them.
+        status_failures: The endpoints that did not answer `endpoint status`.
+        alarm_lines: The output of `alarm list`.
+        failure_line: A message such as "Error: unhealthy cluster", which says that a check has failed, but not where.
+    """
 
     members: list[ListedMember] = field(default_factory=list)
-    health: dict[str, EndpointHealth] = field(default_factory=dict)
+    headers: list[ResponseHeader] = field(default_factory=list)
+    health: list[EndpointHealth] = field(default_factory=list)
+    endpoint_statuses: list[EndpointStatus] = field(default_factory=list)
+    status_failures: list[EndpointHealth] = field(default_factory=list)
     nodes: dict[str, KubernetesNode] = field(default_factory=dict)
+    alarm_lines: list[str] = field(default_factory=list)
+    failure_line: str = ""
+
+    @property
+    def statuses(self) -> list[MemberStatus]:
+        return [entry.status for entry in self.endpoint_statuses]
+
+    @property
+    def has_checks(self) -> bool:
+        """Whether the health or the status of any endpoint was requested."""
+        return bool(self.health or self.endpoint_statuses or self.status_failures)
+
+    @property
+    def cluster_ids(self) -> set[str]:
+        headers = (*self.headers, *(status.header for status in self.statuses))
+        return {hexadecimal(header.cluster_id) for header in headers} - {""}
+
+    @property
+    def mentioned_ids(self) -> set[str]:
+        """The ids of the members that have answered a request, or that another member follows."""
+        ids = {hexadecimal(header.member_id) for header in self.headers}
+        ids |= {member_id for status in self.statuses for member_id in (status.member_id, status.leader_id)}
+        return ids - {""}
+
+    @property
+    def alarms(self) -> list[str]:
+        """The names of the active alarms, such as NOSPACE."""
+        texts = [*self.alarm_lines, *(error for status in self.statuses for error in status.errors)]
+        names = {name for text in texts for name in STATUS_ALARM.findall(text)}
+        return sorted(names.union(*(check.alarms for check in self.health)))
 
     def read(self, content: bytes, source: str) -> None:
         """Add the outputs in one file. Raises UsageError, which names the file as `source`."""
         try:
-            documents = list(split_documents(content.decode(json.detect_encoding(content))))
-            if not documents:
-                raise ValueError(f"it {'contains only log lines' if content.strip() else 'is empty'}; {EXPECTED}")
+            documents = list(PastedText(content.decode(json.detect_encoding(content))).documents())
+            if all(isinstance(document, dict) and "failureLine" in document for document in documents):
+                raise ValueError(
+                    f"it {'contains only log lines or commands' if content.strip() else 'is empty'}; {EXPECTED}"
+                )
             for document in documents:
                 self._add(document)
         except json.JSONDecodeError as error:
@@ -162,13 +257,17 @@ class ClusterDocuments:
             case [] | {"members": []} | {"items": []}:
                 raise ValueError("the list is empty; expected at least one member, endpoint or node")
             case {"members": _}:
-                if self.members:
-                    raise ValueError("found a second member list; expected the members of one cluster")
-                self.members = msgspec.convert(document, MemberListing).members
-                if len({member.hex_id for member in self.members}) < len(self.members):
-                    raise ValueError("two members have the same ID")
+                self._add_members(msgspec.convert(document, MemberListing))
             case [{"endpoint": _}, *_]:
-                self.health |= {check.endpoint: check for check in msgspec.convert(document, list[EndpointHealth])}
+                self.health += msgspec.convert(document, list[EndpointHealth])
+            case [{"Endpoint": _}, *_]:
+                self.endpoint_statuses += msgspec.convert(document, list[EndpointStatus])
+            case {"statusFailure": failure}:
+                self.status_failures.append(msgspec.convert(failure, EndpointHealth))
+            case {"alarmLine": str(line)}:
+                self.alarm_lines.append(line)
+            case {"failureLine": str(line)}:
+                self.failure_line = line
             case {"items": _}:
                 self.nodes |= {node.metadata.name: node for node in msgspec.convert(document, NodeListing).items}
             case {"kind": "Node"}:
@@ -176,21 +275,12 @@ class ClusterDocuments:
             case _:
                 raise ValueError(f"unknown kind of JSON document; {EXPECTED}")
 
-
-def split_documents(text: str) -> Iterator[object]:
-    """Yield the JSON documents in a text, without log lines. Raises ValueError."""
-    # With --hex, some versions of etcdctl misspell a key, and print the term in hexadecimal without quotes.
-    text = re.sub(r'("raft_term":)([0-9]*[a-f][0-9a-f]*)', r'\1"\2"', text).replace('"clientURLS"', '"clientURLs"')
-    position = 0
-    while line := NEXT_LINE.search(text, position):
-        position = line.end()
-        if not line[0].startswith(("{", "[{")) and (check := HEALTH_LINE.match(line[0])):
-            error = check[3].removeprefix("failed to commit proposal: ")
-            yield [{"endpoint": check[1], "health": check[2] == "healthy", "error": error}]
-        elif line[0].startswith(("{", "[")):
-            document, position = json.JSONDecoder().raw_decode(text, line.start())
-            if not (isinstance(document, dict) and {"level", "msg"} <= document.keys()):
-                yield document
-        elif not HARMLESS_LINE.match(line[0]):
-            number = text.count("\n", 0, position) + 1
-            raise ValueError(f"line {number} is {line[0][:MAX_QUOTED_CHARACTERS]!r}; {EXPECTED}")
+    def _add_members(self, listing: MemberListing) -> None:
+        """Add a member list. Operators often paste the same list twice, for example as text and as a table."""
+        roles = {member.hex_id: bool(member.is_learner) for member in listing.members}
+        if len(roles) < len(listing.members):
+            raise ValueError("two members have the same ID")
+        if self.members and roles != {member.hex_id: bool(member.is_learner) for member in self.members}:
+            raise ValueError("found a second member list with other members; expected the members of one cluster")
+        self.members = listing.members
+        self.headers.append(listing.header)

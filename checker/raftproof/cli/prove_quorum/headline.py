@@ -3,33 +3,60 @@
 A verdict that starts with PROVED contains only guarantees. The report lists the limits separately.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from raftproof.prove import Deployment, DeploymentResult
-from raftproof.prove.quorum.domains import LEVELS, Loss
+from raftproof.prove import Deployment, DeploymentResult, PlanResult
+from raftproof.prove.quorum.domains import LEVELS
 from raftproof.prove.quorum.etcdctl import is_like_etcd
 from raftproof.prove.quorum.survival import down_text
+from raftproof.prove.results import ClusterCondition
+from raftproof.verdict import Conclusion
 from raftproof.wording import counted, listed, sentence
 
 
-def deployment_headline(result: DeploymentResult, conditions: Sequence[str] = ()) -> str:
-    """Return the verdict. `conditions` are clauses that a guarantee needs, but that the input does not establish."""
+def inconclusive_headline(conclusion: Conclusion, conditions: Sequence[ClusterCondition], advice: str = "") -> str:
+    """Return a verdict that names the open conditions, and then says how to settle them."""
+    remedies = dict.fromkeys(filter(None, [*(condition.remedy for condition in conditions), advice]))
+    return " ".join([f"INCONCLUSIVE: {'; '.join(conclusion.open_conditions)}.", *remedies])
+
+
+def verdict_paragraphs(result: DeploymentResult | PlanResult, finding: str, search_advice: str) -> Iterator[str]:
+    """Yield the verdict, and what else the reader has to know about the real cluster.
+
+    Args:
+        result: The result of the search.
+        finding: What the search has found for the servers as they are described, as a clause with a full stop.
+        search_advice: What to try if the search itself has given up.
+    """
+    conditions = result.conditions if isinstance(result, PlanResult) else result.cluster_conditions
+    if result.verdict != "inconclusive":
+        yield f"{result.verdict.upper()}: {finding}"
+        if conditions:  # a counterexample stands, but the operator should still hear about an alarm
+            yield f"In addition, {'; '.join(condition.clause for condition in conditions)}."
+    elif result.search_conclusion.open_conditions:
+        yield inconclusive_headline(result.conclusion, conditions, search_advice)
+    else:
+        yield inconclusive_headline(result.conclusion, conditions)
+        yield f"Apart from that, and for the servers as they are listed below: {finding}"
+
+
+def describe_deployment(result: DeploymentResult) -> str:
+    """Return what the search has found, as a clause with a full stop; "" if the search has given up."""
+    verdict = result.search_conclusion.verdict
     if result.counterexample:
-        return f"REFUTED: {result.counterexample}."
-    if result.verdict == "inconclusive":
-        return "INCONCLUSIVE: the search reached its limit, because these quorums are too complex."
-    if result.verdict == "vacuous":
-        return "VACUOUS: even all servers together do not form a quorum, so the cluster is safe but useless."
-    if result.verdict == "refuted":
-        return f"REFUTED: {describe_refutation(result)}"
-    condition = f"if {' and if '.join(conditions)}, " if conditions else ""
+        return f"{result.counterexample}."
+    if verdict == "inconclusive":
+        return ""
+    if verdict == "vacuous":
+        return "even all servers together do not form a quorum, so the cluster is safe but useless."
+    if verdict == "refuted":
+        return describe_refutation(result)
     if not result.tolerated_failures:
-        claim = f"the quorums overlap, and the running servers form a quorum{describe_quorum(result.deployment)}"
-        return f"PROVED: {condition}{claim}."
+        return f"the quorums overlap, and the running servers form a quorum{describe_quorum(result.deployment)}."
     survived = [loss for loss in result.failures if loss.includes_domains and result.survives(loss)]
     losses = ", and also ".join(f"the loss of {loss}" for loss in survived)
     domains = f" The cluster survives {losses}." if survived else ""
-    return f"PROVED: {condition}{describe_tolerance(result)}.{domains}"
+    return f"{describe_tolerance(result)}.{domains}"
 
 
 def describe_refutation(result: DeploymentResult) -> str:
@@ -103,8 +130,3 @@ def describe_limit(result: DeploymentResult) -> str:
             advice = f"To require that it does, pass --survive {'+'.join(terms)}."
             return f"The cluster does not survive the loss of {loss}. {advice}"
     return ""
-
-
-def of_losses(losses: Sequence[Loss]) -> str:
-    """List losses with an "of" before each, because a loss may contain an "and"."""
-    return listed([f"of {loss}" for loss in losses], "or")

@@ -3,16 +3,22 @@
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from fractions import Fraction
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from rich.table import Column
 from rich.text import Text
 
-from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
-from raftproof.cli.prove_quorum.headline import deployment_headline, describe_limit, is_limited_by_durability, of_losses
+from raftproof.cli.prove.document import SYMBOLS, ProofReport, proof_document
+from raftproof.cli.prove_quorum.headline import (
+    describe_deployment,
+    describe_limit,
+    inconclusive_headline,
+    is_limited_by_durability,
+    verdict_paragraphs,
+)
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
-from raftproof.prove.quorum.domains import Failure, Loss
-from raftproof.prove.quorum.etcdctl import NEWER_ETCD, etcdctl_script
+from raftproof.prove.quorum.domains import Failure, Loss, of_losses
+from raftproof.prove.quorum.etcdctl import etcdctl_script
 from raftproof.prove.quorum.plans import (
     ALL_RUNNING,
     JOINT,
@@ -29,15 +35,18 @@ from raftproof.prove.quorum.survival import (
     CRASH_FAULTS,
     FIXED_MEMBERS,
     INDEPENDENT_FAILURES,
+    NO_SERVER_DOWN,
     SURVIVES_LOSS,
     SplitQuorums,
     down_text,
 )
-from raftproof.raft.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
 from raftproof.report.tables import number_column, plain_table, table_text
-from raftproof.wording import counted, listed, sentence
+from raftproof.wording import counted, sentence
 from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.properties import ELECTION_SAFETY
+
+if TYPE_CHECKING:
+    from raftproof.raft.demonstrations import Demonstration
 
 MAX_REPEATED_CELL = 10
 
@@ -59,8 +68,14 @@ NOT_COVERED = {
 }
 """What each routine assumption excludes. The short report prints this instead of the assumption."""
 
-EVIDENT_ASSUMPTIONS = {ALL_RUNNING, NEW_SERVERS_MAY_FAIL}
-"""The short report omits these assumptions, because a plan's verdict and its rejected orders already state them."""
+EVIDENT_ASSUMPTIONS = {ALL_RUNNING, NEW_SERVERS_MAY_FAIL, NO_SERVER_DOWN}
+"""The short report omits these assumptions, because its verdict, its servers and its rejected orders show them."""
+
+TRY_SIMPLER_FORMULA = "Try a simpler formula, for example one that does not multiply or divide by n."
+
+
+def paragraph_lines(paragraphs: Iterable[str]) -> list[str]:
+    return [line for paragraph in paragraphs for line in ("", *wrapped(paragraph))][1:]
 
 
 def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
@@ -83,7 +98,7 @@ def add_input_notes(report: ProofReport, notes: Sequence[str]) -> ProofReport:
         return report
     verdict, _, details = report.text.partition("\n\n")
     lines = [verdict, "", *(line for note in notes for line in wrapped(note, "Note: ")), "", details]
-    return ProofReport(report.verdict, report.document | {"input_notes": notes}, "\n".join(lines))
+    return ProofReport(report.conclusion, report.document | {"input_notes": notes}, "\n".join(lines))
 
 
 def assumption_lines(assumptions: Sequence[str], verbose: bool) -> Iterator[str]:
@@ -101,7 +116,15 @@ def assumption_lines(assumptions: Sequence[str], verbose: bool) -> Iterator[str]
     yield from wrapped(f"Not covered: {excluded}. For details, add --verbose.")
 
 
-def demonstration_lines(found: Demonstration | None) -> list[str]:
+def find_demonstration(result: RuleResult | DeploymentResult) -> "Demonstration | None":
+    from raftproof.raft import demonstrations  # it loads the model of Raft, which only a refutation needs
+
+    if isinstance(result, RuleResult):
+        return demonstrations.demonstration_of_rule(result)
+    return demonstrations.demonstration_of_deployment(result)
+
+
+def demonstration_lines(found: "Demonstration | None") -> list[str]:
     """Return the command that shows a safety violation. It is not wrapped, because users copy it."""
     if found is None:
         return ["", *wrapped("No known run of at most nine servers shows a safety violation with this rule.")]
@@ -115,10 +138,10 @@ def demonstration_lines(found: Demonstration | None) -> list[str]:
 def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
     progress = result.progress
     breaks_raft = any(outcome.verdict == "refuted" and is_about_raft(outcome) for outcome in result.outcomes)
-    shown = demonstration_of_rule(result) if breaks_raft else None
+    shown = find_demonstration(result) if breaks_raft else None
     document = proof_document(
         "quorum",
-        result.verdict,
+        result.conclusion,
         result.outcomes,
         rule=result.rules,
         byzantine=result.byzantine,
@@ -133,7 +156,7 @@ def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
     )
     lines = [*rule_lines(result, verbose), *(demonstration_lines(shown) if breaks_raft else ())]
     lines += assumption_lines(result.assumptions, verbose)
-    return ProofReport(result.verdict, document, "\n".join(lines))
+    return ProofReport(result.conclusion, document, "\n".join(lines))
 
 
 def is_about_raft(outcome: TheoremResult) -> bool:
@@ -156,21 +179,18 @@ def rule_lines(result: RuleResult, verbose: bool) -> Iterator[str]:
 
 
 def rule_headline(result: RuleResult) -> str:
-    rules = {f"{kind} quorums": text for kind, text in result.rules.items()}
-    if result.same_rule:
-        rules = {"quorums": rules.pop("election quorums")} | rules
-        del rules["commit quorums"]
-    rule = listed([f"{kind} of size {text}" for kind, text in rules.items()])
-    overlap = "overlap in a correct server" if result.byzantine else "overlap"
-    if result.counterexample:
-        return f"REFUTED: {rule} do not always {overlap}: {result.counterexample.with_cluster_size()}."
-    if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: {rule} {overlap} for n <= {result.checked_up_to:,}; Z3 could not decide larger n."
-    if result.verdict == "vacuous":
-        return f"VACUOUS: {rule} {overlap}, but only because no cluster can form a quorum."
+    conclusion = result.conclusion
+    if pair := result.counterexample:
+        overlap = "overlap in a correct server" if result.byzantine else "overlap"
+        return f"REFUTED: {result.quorums_text} do not always {overlap}: {pair.with_cluster_size()}."
+    if conclusion.verdict == "inconclusive":
+        established = f"{sentence(conclusion.established)} {TRY_SIMPLER_FORMULA}"
+        return inconclusive_headline(conclusion, (), established.strip())
+    if conclusion.verdict == "vacuous":
+        return f"VACUOUS: {result.overlap_clause}, but only because no cluster can form a quorum."
     if result.fixed_members:
-        return f"PROVED for fixed members only: {rule} {overlap} in clusters of every size n."
-    return f"PROVED: {rule} overlap in clusters of every size n, even while a server joins or leaves."
+        return f"PROVED for fixed members only: {result.overlap_clause} in clusters of every size n."
+    return f"PROVED: {conclusion.claim}."
 
 
 def tolerance_table(tolerance: Tolerance, kinds: Sequence[str] | None) -> str:
@@ -208,13 +228,13 @@ def fraction_text(number: Fraction) -> str:
     return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
 
 
-def deployment_report(result: DeploymentResult, conditions: Sequence[str], verbose: bool) -> ProofReport:
+def deployment_report(result: DeploymentResult, verbose: bool) -> ProofReport:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
-    shown = demonstration_of_deployment(result)
+    shown = find_demonstration(result) if breaks_raft else None
     document = proof_document(
         "deployment",
-        result.verdict,
+        result.conclusion,
         result.outcomes,
         deployment=deployment_document(result.deployment),
         counterexample=cause_document(split),
@@ -228,8 +248,9 @@ def deployment_report(result: DeploymentResult, conditions: Sequence[str], verbo
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    lines = wrapped(deployment_headline(result, conditions))
-    if verbose or result.verdict != "proved":
+    advice = "Try fewer servers or simpler rules."
+    lines = paragraph_lines(verdict_paragraphs(result, describe_deployment(result), advice))
+    if verbose or not result.search_conclusion.is_positive:
         lines += outcome_lines(result.outcomes)
     lines += ["", *deployment_lines(result.deployment, verbose)]
     if result.failures:
@@ -240,7 +261,7 @@ def deployment_report(result: DeploymentResult, conditions: Sequence[str], verbo
         if shown and voters != tuple(f"s{number}" for number in range(len(voters))):
             lines += wrapped(f"In that command, s0 to s{len(voters) - 1} stand for {', '.join(voters)}.")
     lines += assumption_lines(result.assumptions, verbose)
-    return ProofReport(result.verdict, document, "\n".join(lines))
+    return ProofReport(result.conclusion, document, "\n".join(lines))
 
 
 def deployment_lines(deployment: Deployment, verbose: bool) -> Iterator[str]:
@@ -344,7 +365,10 @@ def cause_document(cause: Failure | SplitQuorums | None) -> dict[str, Any] | Non
 def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) -> ProofReport:
     """Report the plans for a change. After a refutation, `weaker` may contain a plan with a weaker guarantee."""
     best = weaker or result
-    lines = [*wrapped(plan_headline(result)), *refusal_lines(result), ""]
+    lines = paragraph_lines(verdict_paragraphs(result, describe_plans(result), "Try the change in smaller parts."))
+    if not (result.is_for_etcd and result.search_conclusion.is_positive):  # otherwise the verdict names the refusal
+        lines += refusal_lines(result)
+    lines.append("")
     lines += deployment_lines(result.start, verbose)
     lines += plans_lines(result, verbose)
     if weaker:
@@ -357,14 +381,15 @@ def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) ->
         lines += ["", *wrapped("\n".join(next_steps))]
     lines += assumption_lines(result.assumptions, verbose)
     more = plans_document(result) | {"weaker": weaker and plans_document(weaker)}
-    return ProofReport(result.verdict, proof_document("plan", result.verdict, (), **more), "\n".join(lines))
+    return ProofReport(result.conclusion, proof_document("plan", result.conclusion, (), **more), "\n".join(lines))
 
 
 def refusal_lines(result: PlanResult) -> Iterator[str]:
     if refusal := result.etcd_refusal(result.plan):
         plans = "every safe plan" if result.etcd_refuses_all else "this plan"
         yield ""
-        yield from wrapped(f"By default, {refusal.reason}, which rules out {plans}. {refusal.remedy}")
+        opening = "By default" if result.is_for_etcd else "In case you use etcd: by default"
+        yield from wrapped(f"{opening}, {refusal.reason}, which rules out {plans}. {refusal.remedy}")
 
 
 def etcdctl_commands(result: PlanResult) -> list[str] | None:
@@ -415,7 +440,7 @@ def plans_lines(result: PlanResult, verbose: bool) -> Iterator[str]:
         yield "✗ every other order of single-server changes fails too"
     for plan in later:
         yield from plan_lines(plan, result, verbose)
-    if result.has_no_order and result.verdict == "refuted" and result.temporary:
+    if result.has_no_order and result.search_conclusion.verdict == "refuted" and result.temporary:
         yield "✗ temporary servers do not help either"
 
 
@@ -440,17 +465,12 @@ def script_advice(result: PlanResult, verbose: bool) -> Iterator[str]:
         yield "etcdctl cannot run this plan: etcd changes one server at a time, and uses only majority quorums."
 
 
-def required_losses(result: PlanResult) -> str:
-    further = "further " if result.start.down else ""
-    return f"the {further}loss {of_losses(result.survive)}"
-
-
 def plan_claim(result: PlanResult) -> str:
     assert result.plan is not None
     claim = f"the plan '{result.plan.name}' is safe"
     if not result.survive:
         return f"{claim} and always keeps a quorum"
-    return f"{claim}, and the cluster can survive {required_losses(result)} during the change"
+    return f"{claim}, and the cluster can survive {result.required_losses_text} during the change"
 
 
 def risk_warning(result: PlanResult) -> Iterator[str]:
@@ -458,20 +478,15 @@ def risk_warning(result: PlanResult) -> Iterator[str]:
         yield f"Warning: {'another' if result.start.down else 'a'} failure during this plan may stop the cluster."
 
 
-def plan_headline(result: PlanResult) -> str:
+def describe_plans(result: PlanResult) -> str:
+    """Return what a finished search has found, as a clause with a full stop, and which servers were down."""
     state = down_text(result.start)
     assumption = f"This assumes that only {state}." if result.start.down else f"This assumes that {state} at the start."
-    if result.plan and result.verdict == "refuted":
-        return f"REFUTED: etcd refuses every safe plan for this change. {assumption}"
+    if result.search_conclusion.is_positive:
+        return f"{plan_claim(result)}. {assumption}"
     if result.plan:
-        scope = ""
-        if refusal := result.etcd_refusal(result.plan):
-            scope = f" for etcd {NEWER_ETCD}" if refusal.only_older_versions else " for systems other than etcd"
-        return f"PROVED{scope}: {plan_claim(result)}. {assumption}"
-    if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: no plan was found, but one may exist: {result.inconclusive_reason}."
-    goal = f"can always survive {required_losses(result)}" if result.survive else "always keeps its quorum"
-    return f"REFUTED: there is no safe plan during which the cluster {goal}. {assumption}"
+        return f"etcd refuses every safe plan for this change. {assumption}"
+    return f"there is no safe plan during which {result.goal_clause}. {assumption}"
 
 
 def losses_text(losses: Sequence[Loss]) -> str:
@@ -493,7 +508,7 @@ def plan_lines(plan: ChangePlan, result: PlanResult, verbose: bool) -> Iterator[
     if plan.flaw:
         yield from wrapped(sentence(plan.flaw.text), "     ")
     elif (refusal := result.etcd_refusal(plan)) and (verbose or plan is not result.plan):
-        # For the chosen plan, `refusal_lines` has already said this.
+        # For the chosen plan, the verdict or `refusal_lines` has already said this.
         yield from wrapped(f"This order is safe, but {refusal.reason}.", "     ")
 
 
@@ -504,12 +519,14 @@ def smallest_report(result: SmallestResult, verbose: bool) -> ProofReport:
     placements = [placement._asdict() | {"sizes": placement.sizes} for placement in result.placements]
     more = {"survive": [loss._asdict() for loss in result.survive], "placements": placements}
     smallest = result.smallest and list(result.smallest.sizes)
-    document = proof_document("smallest", result.verdict, (), **more, smallest=smallest, assumptions=result.assumptions)
+    document = proof_document(
+        "smallest", result.conclusion, (), **more, smallest=smallest, assumptions=result.assumptions
+    )
     table = plain_table(number_column("zones allowed"), number_column("servers needed"), "servers in each zone")
     for placement in result.placements:
         table.add_row(str(placement.zones), f"{placement.servers:,}" if placement.servers else "", placed(placement))
     lines = [*wrapped(smallest_headline(result)), "", table_text(table), *assumption_lines(result.assumptions, verbose)]
-    return ProofReport(result.verdict, document, "\n".join(lines))
+    return ProofReport(result.conclusion, document, "\n".join(lines))
 
 
 def placed(placement: Placement) -> str:
@@ -523,7 +540,7 @@ def smallest_headline(result: SmallestResult) -> str:
     goal = losses_text(result.survive)
     zones = f"at most {counted(len(result.placements), 'zone')}"
     if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: Z3 could not find the smallest deployment that survives {goal}."
+        return inconclusive_headline(result.conclusion, (), TRY_SIMPLER_FORMULA)
     if result.smallest is None:
         return f"REFUTED: no deployment in {zones} survives {goal}."
     servers = counted(result.smallest.servers or 0, "server")

@@ -7,12 +7,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from raftproof.cli.prove_quorum.documents import EXPECTED, ClusterDocuments
+from raftproof.cli.prove_quorum.conditions import find_conditions
+from raftproof.cli.prove_quorum.documents import REGION_LABEL, ZONE_LABEL, ClusterDocuments
 from raftproof.cli.prove_quorum.inventory import Inventory
+from raftproof.cli.prove_quorum.pasted import EXPECTED
 from raftproof.errors import UsageError
 from raftproof.files import MAX_FILE_BYTES, read_file
 from raftproof.prove.quorum.deployments import read_zones, zones_in
-from raftproof.prove.quorum.domains import Zones
+from raftproof.prove.quorum.domains import Zones, read_loss
 from raftproof.wording import printable
 
 ONE_ZONE = "all"
@@ -58,8 +60,8 @@ def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
 
     Returns:
         The options, in which either "servers" or "zones" is now a `Zones`. The learners and failed servers of the
-        files are added to "learner" and "down". Files also add "members", "notes" and "conditions".
-        The new names in --replace are moved to "successors".
+        files are added to "learner" and "down". Files also add "members", "notes", "conditions" and
+        "unknown_zone". The new names in --replace are moved to "successors".
 
     Raises:
         UsageError: A value or a file is invalid.
@@ -101,9 +103,13 @@ def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
     inventory = Inventory(documents, names)
     servers = inventory.servers
     zones = inventory.place_servers(given_zones)
+    if documents.nodes:
+        require_labels(options, zones)
     if len(zones) > 1 and options.get("to", "").isdigit():
         example = ",".join(f"{zone}={len(members)}" for zone, members in zones.items())
-        raise UsageError(f"invalid --to {options['to']}: expected the servers of each zone, such as {example}")
+        raise UsageError(
+            f"invalid --to {options['to']}: expected the servers of each zone, such as {printable(example)}"
+        )
     options["zones" if zones else "servers"] = zones or {ONE_ZONE: [server.name for server in servers]}
 
     def resolve(name: str) -> str:
@@ -121,5 +127,28 @@ def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
     options["down"] += [server.name for server in servers if server.failure]
     options["members"] = {server.name: server.member for server in servers if server.member}
     options["notes"] = list(map(printable, inventory.notes()))
-    options["conditions"] = list(inventory.conditions(options["down"]))
+    options["conditions"] = find_conditions(
+        inventory, [server for name in options["down"] for server in servers_at(name, zones)]
+    )
+    options["unknown_zone"] = inventory.unknown_zone
     options["no_joint"] = True  # these files describe etcd, whose API changes one member at a time
+
+
+def servers_at(name: str, zones: Zones) -> list[str]:
+    """Return the servers of a zone or a region. Any other name stands for one server."""
+    return [server for zone in zones if f"{zone}/".startswith(f"{name}/") for server in zones[zone]] or [name]
+
+
+def require_labels(options: Mapping[str, Any], zones: Zones) -> None:
+    """Raise UsageError if the options ask about zones or regions that the labels of the nodes do not provide."""
+    losses = [read_loss(text) for text in options.get("survive", ())]
+    if any(loss.regions for loss in losses) and not any("/" in zone for zone in zones):
+        raise UsageError(
+            f"the servers have no regions: expected the labels {ZONE_LABEL} and {REGION_LABEL} on their nodes, with at "
+            "least two different regions"
+        )
+    if not zones and (any(loss.zones for loss in losses) or "zone_failure" in options):
+        raise UsageError(
+            f"the servers have no zones, because their nodes lack the label {ZONE_LABEL}: add that label, or name the "
+            "zones, as in --zones east=a+b,west=c"
+        )

@@ -21,10 +21,12 @@ from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutat
 from raftproof.prove.code.spec_state import QUORUMS
 from raftproof.prove.interpreter.conversion import type_name
 from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
-from raftproof.prove.results import TheoremResult, verdict_of
+from raftproof.prove.results import TheoremResult, conclusion_of, describe_unattempted
 from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
+
+CLAIM = "every step of the code follows the specification"
 
 MAX_OPEN_PATHS = 4
 """A theorem is given up after this number of paths without a proof and without a counterexample."""
@@ -165,25 +167,25 @@ class CodeOutcome:
 
 
 @dataclass(frozen=True)
-class CodeProof:
+class CodeProof(BaseResult):
     """The result of `prove_code` or `prove_liveness`.
 
     The proof stops at the first theorem that has a counterexample. `results` has one item for each theorem that was
-    attempted, whereas `total` counts all theorems, attempted or not.
+    attempted, whereas `total` counts all theorems, attempted or not. `claim` is what they establish together.
     """
 
     results: tuple[CodeOutcome, ...]
     total: int
+    claim: str = CLAIM
 
     @property
     def outcomes(self) -> list[TheoremResult]:
         return [result.outcome for result in self.results]
 
     @property
-    def verdict(self) -> Verdict:
-        """The overall verdict, which is "proved" only if every theorem was proved."""
-        verdict = verdict_of(self.outcomes)
-        return "inconclusive" if verdict == "proved" and len(self.results) < self.total else verdict
+    def conclusion(self) -> Conclusion:
+        """The overall conclusion, whose verdict is "proved" only if every theorem was proved."""
+        return conclusion_of(self.claim, self.outcomes, *describe_unattempted(len(self.results), self.total))
 
     @property
     def extensions(self) -> list[str]:
@@ -243,6 +245,7 @@ def prove_in_turn(
     names: list[str],
     progress: Callable[[int, int, str], None] | None,
     tasks: Tasks | None,
+    claim: str = CLAIM,
 ) -> CodeProof:
     """Prove some theorems, up to the first with a counterexample."""
     results: list[CodeOutcome] = []
@@ -251,7 +254,7 @@ def prove_in_turn(
             results.append(result)
             if progress:
                 progress(len(results), len(names), result.outcome.name)
-    return CodeProof(tuple(results), len(names))
+    return CodeProof(tuple(results), len(names), claim)
 
 
 def results_in_turn(

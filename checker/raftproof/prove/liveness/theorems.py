@@ -163,6 +163,9 @@ THEOREMS = {
 }
 
 
+CLAIM = "a live quorum elects a leader and answers all requests"
+
+
 def prove_liveness(
     rules: type[Raft] | Callable[[], type[Raft]] = Raft,
     options: CodeOptions | None = None,
@@ -197,7 +200,8 @@ def prove_liveness(
         >>> proof.verdict, proof.refutation.place.function
         ('refuted', 'LearnerNeverCampaigns.must_campaign')
     """
-    return prove_in_turn(partial(prove_theorem, rules, options or CodeOptions()), list(THEOREMS), progress, tasks)
+    prove = partial(prove_theorem, rules, options or CodeOptions())
+    return prove_in_turn(prove, list(THEOREMS), progress, tasks, CLAIM)
 
 
 def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:

@@ -88,6 +88,11 @@ class Loss(NamedTuple):
         return listed(words or ["nothing"])
 
 
+def of_losses(losses: Sequence[Loss]) -> str:
+    """List losses with an "of" before each, because a loss may contain an "and"."""
+    return listed([f"of {loss}" for loss in losses], "or")
+
+
 def read_loss(loss: Loss | str) -> Loss:
     """Read a text such as "zone+server", "2 racks" or "2", which counts servers. Raises UsageError."""
     if isinstance(loss, Loss):

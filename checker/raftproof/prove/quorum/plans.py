@@ -18,8 +18,16 @@ from typing import Any, NamedTuple
 
 from raftproof.errors import UsageError
 from raftproof.prove.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
-from raftproof.prove.quorum.domains import Failure, Loss
-from raftproof.prove.quorum.etcdctl import EtcdRefusal, MemberRequest, find_refusal, member_requests, refusal_to_add
+from raftproof.prove.quorum.domains import Failure, Loss, of_losses
+from raftproof.prove.quorum.etcdctl import (
+    FIRST_RELEASE_WITH_LEARNERS,
+    EtcdRefusal,
+    MemberRequest,
+    find_refusal,
+    member_requests,
+    refusal_to_add,
+    running_releases,
+)
 from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change
 from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.survival import (
@@ -34,8 +42,9 @@ from raftproof.prove.quorum.survival import (
     usual_losses,
 )
 from raftproof.prove.quorum.systems import all_of
+from raftproof.prove.results import ClusterCondition, add_cluster_conditions
 from raftproof.prove.smtlib import is_recording, recording
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion
 from raftproof.wording import listed
 
 JOINT = "joint consensus"
@@ -49,6 +58,8 @@ MAX_STAGES = 10_000
 
 TOO_MANY_ORDERS = "there are too many possible orders to search"
 NO_RULE_BETWEEN = "no single formula in n fits the old and the new quorums, so the quorums in between are unknown"
+
+SHOW_VERSIONS = "If your etcd is newer, pass the member list and the output of `etcdctl endpoint status --cluster`."
 
 ALL_RUNNING = "every server is running, even a server that is about to be removed"
 STEP_BY_STEP = "a new server catches up as a learner, and each step is committed before the next"
@@ -78,24 +89,27 @@ class ChangePlan(NamedTuple):
 
 
 @dataclass(frozen=True)
-class PlanResult:
+class PlanResult(BaseResult):
     """The result of `plan_change`, which searches for a plan: a sequence of steps that changes a cluster's members.
 
+    The `verdict` is "proved" if a safe plan exists, "refuted" if none exists, and "inconclusive" if the search could
+    not decide. For etcd, the verdict is also "inconclusive" if etcd may refuse the plan. If the members were read from
+    `etcdctl member list`, "refuted" can also mean that etcd would refuse every safe plan.
+
     Attributes:
-        verdict: "proved" if a safe plan exists, "refuted" if none exists, and "inconclusive" if the search could not
-            decide. If the members were read from `etcdctl member list`, "refuted" can also mean that etcd would refuse
-            every safe plan.
         survive: The failures that the cluster must survive at every stage of the change, such as losing any one zone.
         plans: The plans that were tried, simplest first. If the initial or the target cluster is itself unsafe, there
             is only one item, and its `flaw` says why.
         has_no_order: True if adding and removing the servers one at a time is unsafe in every order.
-        inconclusive_reason: Why the search gave up, if the verdict is "inconclusive".
+        inconclusive_reason: Why the search gave up, if it did.
         temporary: The zones that have room for a temporary server during the change. For example, `("east", "east")`
             allows two temporary servers in the zone "east".
         etcd_refuses_all: True if safe plans exist, but each of them would be refused by at least one version of etcd.
+        is_for_etcd: Whether etcd has to accept the plan, because joint consensus was ruled out or etcd's members were
+            given.
+        cluster_conditions: The reasons why the result may be false for the real cluster that `start` describes.
     """
 
-    verdict: Verdict
     start: Deployment
     end: Deployment
     survive: tuple[Loss, ...]
@@ -104,6 +118,53 @@ class PlanResult:
     inconclusive_reason: str = ""
     temporary: tuple[str, ...] = ()
     etcd_refuses_all: bool = False
+    is_for_etcd: bool = False
+    cluster_conditions: tuple[ClusterCondition, ...] = ()
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """Whether there is a safe plan that the cluster can carry out."""
+        return add_cluster_conditions(self.search_conclusion, self.conditions)
+
+    @property
+    def search_conclusion(self) -> Conclusion:
+        """The conclusion for the deployments as they are described, which ignores the `conditions`."""
+        claim = f"there is a safe plan during which {self.goal_clause}"
+        if self.plan is None and self.inconclusive_reason:
+            return Conclusion(claim, "proved", (f"no plan was found, but one may exist: {self.inconclusive_reason}",))
+        refusal = self.etcd_refusal(self.plan)
+        is_refused = self.start.members and self.etcd_refuses_all and refusal and not refusal.only_older_versions
+        return Conclusion(claim, "refuted" if self.plan is None or is_refused else "proved")
+
+    @property
+    def conditions(self) -> tuple[ClusterCondition, ...]:
+        """The `cluster_conditions`, and the reasons why etcd may not carry out the plan."""
+        is_relevant = self.is_for_etcd and self.search_conclusion.is_positive
+        return (*self.cluster_conditions, *(self._etcd_conditions() if is_relevant else ()))
+
+    def _etcd_conditions(self) -> Iterator[ClusterCondition]:
+        requests = self.etcd_requests(self.plan)
+        if refusal := self.etcd_refusal(self.plan):
+            remedy = f"{refusal.remedy} {SHOW_VERSIONS}" if refusal.only_older_versions else refusal.remedy
+            yield ClusterCondition(f"by default, {refusal.reason}", remedy)
+        if self.start.members and not requests:
+            yield ClusterCondition(
+                "etcd cannot run this plan, because it changes only majorities, one server at a time"
+            )
+        lacks_learners = any(release < FIRST_RELEASE_WITH_LEARNERS for release in running_releases(self.start))
+        if lacks_learners and any(request.action == "add" for request in requests):
+            yield ClusterCondition("the plan adds a learner, which etcd supports only since 3.4", "Upgrade etcd first.")
+
+    @property
+    def goal_clause(self) -> str:
+        """What must be true during a plan, such as "the cluster always keeps its quorum"."""
+        goal = f"can always survive {self.required_losses_text}" if self.survive else "always keeps its quorum"
+        return f"the cluster {goal}"
+
+    @property
+    def required_losses_text(self) -> str:
+        """The losses in `survive` in words, such as "the loss of a zone"."""
+        return f"the {'further ' if self.start.down else ''}loss {of_losses(self.survive)}"
 
     @property
     def plan(self) -> ChangePlan | None:
@@ -135,7 +196,7 @@ class PlanResult:
             assumptions.insert(0, ALL_RUNNING)
         else:
             assumptions.append(NEW_SERVERS_MAY_FAIL)
-        if self.verdict != "proved":
+        if not self.search_conclusion.is_positive:
             places = listed([f"one in {zone}" if zone else "one" for zone in self.temporary] or ["none"])
             assumptions.append(f"temporary servers that a plan may use: {places}")
         return [*assumptions, *assumptions_of(self.start)]
@@ -158,7 +219,7 @@ def plan_change(
             fails) or "2 servers". The default list is "server", "rack", "zone", "region" and "zone+server", minus any
             failure that `start` or `end` cannot survive.
         joint: Whether a plan may use joint consensus. Pass False for etcd, whose API supports only single-server
-            changes.
+            changes. The verdict is then "proved" only if etcd also accepts every step of the plan.
         temporary: The zones in which the plan may add a temporary server, as a last resort. For example,
             `["east", "east"]` allows two temporary servers in the zone "east", which may be a new zone. The default
             allows one in each zone of `start` and `end`.
@@ -196,10 +257,11 @@ def plan_change(
         plans.extend(planner.plans(joint))
     except SearchLimitError:
         planner.inconclusive_reason = TOO_MANY_ORDERS
-    is_found = any(plan.flaw is None for plan in plans)
-    verdict: Verdict = "proved" if is_found else "inconclusive" if planner.inconclusive_reason else "refuted"
     reason = planner.inconclusive_reason
-    result = PlanResult(verdict, start, end, planner.losses, tuple(plans), planner.has_no_order, reason, zones)
+    is_for_etcd = not joint or bool(start.members)
+    result = PlanResult(
+        start, end, planner.losses, tuple(plans), planner.has_no_order, reason, zones, is_for_etcd=is_for_etcd
+    )
     if result.etcd_refusal(result.plan):
         result = replan_for_etcd(result)
     if result.plan:
@@ -218,11 +280,7 @@ def replan_for_etcd(result: PlanResult) -> PlanResult:
     other = replace(result, plans=plans, has_no_order=planner.has_no_order)
     if other.plan and not other.etcd_refusal(other.plan):
         return other
-    if planner.inconclusive_reason:
-        return result
-    refusal = result.etcd_refusal(result.plan)
-    is_impossible = result.start.members and refusal and not refusal.only_older_versions
-    return replace(result, etcd_refuses_all=True, verdict="refuted" if is_impossible else "proved")
+    return replace(result, etcd_refuses_all=not planner.inconclusive_reason)
 
 
 def record_plan(start: Deployment, plan: ChangePlan, losses: Sequence[Loss]) -> None:
@@ -364,7 +422,9 @@ class Planner:
         if not voters & {*self._start.leaders, *self._end.leaders, *self._spares}:
             return None
         after = self._with_voters(voters)
-        return Stage(f"add {placed(server, after)}" if server in voters else f"remove {server}", after)
+        if server not in voters:
+            return Stage(f"remove {server}", after)
+        return Stage(f"promote {server}" if server in self._start.learners else f"add {placed(server, after)}", after)
 
     def _stages(self, order: Sequence[str]) -> Iterator[Stage | None]:
         return (self._stage(order[:length]) for length in range(1, len(order) + 1))

@@ -38,10 +38,10 @@ from raftproof.prove.quorum.rule_sizes import (
 from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
 from raftproof.prove.quorum.survival import FIXED_MEMBERS
 from raftproof.prove.quorum.theorems import sizes_overlap
-from raftproof.prove.results import TheoremResult, in_words, verdict_of
+from raftproof.prove.results import TheoremResult, conclusion_of, in_words
 from raftproof.prove.smtlib import is_recording, record, recording
-from raftproof.verdict import Verdict
-from raftproof.wording import counted
+from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.wording import counted, listed
 
 EQUAL_VOTES = "each server has one vote"
 SINGLE_CHANGES = "one server joins or leaves at a time"
@@ -92,13 +92,14 @@ class DisjointQuorums:
 
 
 @dataclass(frozen=True)
-class RuleResult:
+class RuleResult(BaseResult):
     """The result of checking a quorum rule.
 
+    The `verdict` is "proved" if the rule is safe for every cluster size, and "refuted" if it is not. It is "vacuous" if
+    the rule is safe only because no cluster can form a quorum. It is "inconclusive" if Z3 gave up, and trying each
+    cluster size up to `checked_up_to` did not decide the question either.
+
     Attributes:
-        verdict: "proved" if the rule is safe for every cluster size, and "refuted" if it is not. The verdict is
-            "vacuous" if the rule is safe only because no cluster can form a quorum. The verdict is "inconclusive" if Z3
-            gave up, and trying each cluster size up to `checked_up_to` found no counterexample either.
         rules: Maps each kind of quorum to its rule, as a string.
         counterexample: Two quorums that do not overlap enough, from the smallest unsafe cluster that was found. If that
             cluster has more than `checked_up_to` servers, a smaller unsafe cluster may exist. A counterexample that
@@ -110,9 +111,9 @@ class RuleResult:
         tolerance: How many servers may fail while the cluster can still make progress. None if the verdict is "refuted"
             or "vacuous".
         byzantine: The formula for the maximum number of Byzantine servers, or None if no server is Byzantine.
+        other_progress: Like `progress`, for the read quorums and the fast quorums, if there are any.
     """
 
-    verdict: Verdict
     rules: Mapping[str, str]
     outcomes: tuple[TheoremResult, ...]
     counterexample: DisjointQuorums | None
@@ -123,6 +124,41 @@ class RuleResult:
     fixed_members: bool
     byzantine: str | None = None
     checked_up_to: int = CHECKED_UP_TO
+    other_progress: tuple[Availability, ...] = ()
+
+    @property
+    def overlap_clause(self) -> str:
+        """A clause such as "quorums of size n // 2 + 1 overlap", which does not say in which clusters."""
+        return f"{self.quorums_text} {'overlap in a correct server' if self.byzantine else 'overlap'}"
+
+    @property
+    def quorums_text(self) -> str:
+        """The rules in words, such as "quorums of size n // 2 + 1"."""
+        rules = {f"{kind} quorums": text for kind, text in self.rules.items()}
+        if self.same_rule:
+            rules = {"quorums": rules.pop("election quorums")} | rules
+            del rules["commit quorums"]
+        return listed([f"{kind} of size {text}" for kind, text in rules.items()])
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """Whether the quorums overlap in clusters of every size."""
+        members = " with fixed members" if self.fixed_members else ", even while a server joins or leaves"
+        overlap = conclusion_of(f"{self.overlap_clause} in clusters of every size n{members}", self.outcomes)
+        if overlap.verdict == "refuted":
+            return overlap
+        tried = f"{self.checked_up_to:,}"
+        if overlap.open_conditions:
+            condition = f"Z3 could not decide whether the quorums overlap for n > {tried}"
+            return Conclusion(overlap.claim, "proved", (condition,), f"{self.overlap_clause} for n <= {tried}")
+        progress = (self.progress, *self.other_progress)
+        if any(availability.sizes == "none" for availability in progress):
+            return replace(overlap, outcome="vacuous")
+        if any(availability.sizes == "inconclusive" and availability.without for availability in progress):
+            return overlap.with_open(
+                f"no cluster with n <= {tried} can form a quorum, and Z3 could not decide whether a larger cluster can"
+            )
+        return overlap
 
     @property
     def assumptions(self) -> list[str]:
@@ -231,22 +267,21 @@ def check_quorum_rule(
     outcomes = tuple(outcome for outcome, _ in examined)
     found = min((pair for _, pair in examined if pair), key=lambda pair: (pair.added, pair.servers), default=None)
     progress = progress_of(first, second)
-    verdict = verdict_of(outcomes)
-    others = [each for each in (sizes.get("read"), fast) if each]
-    if verdict == "proved" and "none" in [progress.sizes, *(progress_of(each, each).sizes for each in others)]:
-        verdict = "vacuous"
-    return RuleResult(
-        verdict,
+    result = RuleResult(
         {str(kind): each.text for kind, each in sizes.items()} | ({"fast": fast.text} if fast else {}),
         outcomes,
         counterexample=found,
         without_empty=smallest_without_empty(wanted, found),
         progress=progress,
-        tolerance=None if verdict in ("refuted", "vacuous") else tolerance_of(first, second, progress),
+        tolerance=None,
         same_rule=same_rule,
         fixed_members=fixed_members,
         byzantine=faulty.text if faulty else None,
+        other_progress=tuple(progress_of(other, other) for other in (sizes.get("read"), fast) if other and not found),
     )
+    if result.verdict in ("refuted", "vacuous"):
+        return result
+    return replace(result, tolerance=tolerance_of(first, second, progress))
 
 
 def requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes], faulty: QuorumSizes | None) -> Requirement:

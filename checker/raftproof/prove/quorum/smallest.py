@@ -13,12 +13,13 @@ import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
-from raftproof.prove.quorum.domains import Loss, read_loss
+from raftproof.prove.quorum.domains import Loss, of_losses, read_loss
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
 from raftproof.prove.quorum.survival import CRASH_FAULTS, FIXED_MEMBERS
 from raftproof.prove.smtlib import recording
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.wording import counted, listed
 
 ONLY_EQUAL_VOTERS = "all servers are voters of equal weight"
 
@@ -40,7 +41,7 @@ class Placement(NamedTuple):
 
 
 @dataclass(frozen=True)
-class SmallestResult:
+class SmallestResult(BaseResult):
     """The result of `smallest_deployment`.
 
     `placements` shows how the number of servers that you need depends on the number of zones. The first item is the
@@ -58,16 +59,24 @@ class SmallestResult:
         return min(found, key=lambda placement: placement.servers or 0, default=None)
 
     @property
-    def verdict(self) -> Verdict:
-        """The verdict of the search for the smallest deployment.
+    def conclusion(self) -> Conclusion:
+        """The conclusion of the search for the smallest deployment. Its verdict is one of:
 
         - "proved": a deployment that meets the requirements was found, and it has the fewest servers possible.
         - "refuted": no deployment meets the requirements, however many servers it has.
         - "inconclusive": the solver could not decide.
         """
-        if any(placement.verdict == "inconclusive" for placement in self.placements):
-            return "inconclusive"
-        return "proved" if self.smallest else "refuted"
+        zones = f"at most {counted(len(self.placements), 'zone')}"
+        survives = f"survives the loss {of_losses(self.survive)}"
+        exists = f"a deployment in {zones} {survives}"
+        if undecided := [str(placement.zones) for placement in self.placements if placement.verdict == "inconclusive"]:
+            condition = f"Z3 could not find the fewest servers for a limit of {listed(undecided, 'or')} zones"
+            claim = f"the smallest deployment in {zones} that {survives} is known"
+            return Conclusion(claim, "proved", (condition,), exists if self.smallest else "")
+        if self.smallest is None:
+            return Conclusion(exists, "refuted")
+        servers = counted(self.smallest.servers or 0, "server")
+        return Conclusion(f"the smallest deployment in {zones} that {survives} has {servers}", "proved")
 
 
 def smallest_deployment(

@@ -9,14 +9,14 @@ from typing import Literal, NamedTuple
 
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.deployments import Deployment
-from raftproof.prove.quorum.domains import LEVELS, Failure, Level, Loss, Servers, read_loss
+from raftproof.prove.quorum.domains import LEVELS, Failure, Level, Loss, Servers, of_losses, read_loss
 from raftproof.prove.quorum.encoding import encode_disjoint_quorums, encode_failure
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.systems import QuorumSystem, any_of
-from raftproof.prove.results import TheoremResult, verdict_of
+from raftproof.prove.results import ClusterCondition, TheoremResult, add_cluster_conditions, conclusion_of
 from raftproof.prove.smtlib import record, recording
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
 from raftproof.wording import listed
 
 Ability = Literal["elect", "commit", "read", "write", "durability"]
@@ -29,6 +29,9 @@ USUAL_LOSSES = (Loss(servers=1), Loss(racks=1), Loss(zones=1), Loss(regions=1), 
 FIXED_MEMBERS = "the members do not change"
 CRASH_FAULTS = "a lost server stops and loses its disk, but is not Byzantine; the other servers can reach each other"
 INDEPENDENT_FAILURES = "zones and servers fail independently"
+NO_SERVER_DOWN = "every server is running before the loss"
+
+QUORUMS_TOO_COMPLEX = "the search reached its limit, because these quorums are too complex"
 
 SURVIVES_LOSS = "The cluster survives the loss of"
 """The start of the name of each survival requirement."""
@@ -56,22 +59,23 @@ class SplitQuorums(NamedTuple):
 
 
 @dataclass(frozen=True)
-class DeploymentResult:
+class DeploymentResult(BaseResult):
     """The result of `check_deployment`: whether a cluster's quorums overlap, and which outages the cluster survives.
 
     An outage can cost the cluster any of three abilities: electing a leader ("elect"), committing entries ("commit")
     and keeping committed data ("durability"). If you defined read and write quorums, "read" and "write" are abilities
     too.
 
+    The `verdict` is one of the following:
+
+    - "proved": the quorums overlap, and the cluster survives the required outages.
+    - "refuted": at least one of those checks failed.
+    - "vacuous": even all servers together do not form a quorum.
+    - "inconclusive": the search reached its limit, so the attributes are incomplete, or `cluster_conditions` are open.
+
     Attributes:
         required: The outages that the cluster must survive, as `Loss` objects. For example, `Loss(zones=1)` means
             that any one zone fails.
-        verdict: One of the following:
-
-            - "proved": the quorums overlap, and the cluster survives the required outages.
-            - "refuted": at least one of those checks failed.
-            - "vacuous": even all servers together do not form a quorum.
-            - "inconclusive": the search reached its limit, so the other attributes are incomplete.
         outcomes: The result of each individual check.
         counterexample: Two quorums that should overlap but do not, or None.
         failures: Examples of the outages that the cluster does not survive. For instance,
@@ -82,16 +86,37 @@ class DeploymentResult:
             for example because you marked too many servers as down.
         availability: For each ability, such as "elect" or "commit", the probability that it works, given your failure
             probabilities. The extra key "serve" gives the probability that all operations work at once.
+        cluster_conditions: The reasons why the result may be false for the real cluster that the deployment describes.
     """
 
     deployment: Deployment
-    verdict: Verdict = "inconclusive"
     outcomes: list[TheoremResult] = field(default_factory=list)
     counterexample: SplitQuorums | None = None
     failures: dict[Loss, Failures] = field(default_factory=dict)
     resilience: dict[Ability, int] = field(default_factory=dict)
     availability: dict[str, Fraction] = field(default_factory=dict)
     required: tuple[Loss, ...] = ()
+    cluster_conditions: tuple[ClusterCondition, ...] = ()
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """Whether the quorums overlap, and the cluster survives the required outages."""
+        return add_cluster_conditions(self.search_conclusion, self.cluster_conditions)
+
+    @property
+    def search_conclusion(self) -> Conclusion:
+        """The conclusion for the deployment as it is described, which ignores the `cluster_conditions`."""
+        deployment = self.deployment
+        losses = [loss for loss in self.required if loss != Loss()]
+        ability = f"survives the loss {of_losses(losses)}" if losses else "has a quorum"
+        claim = f"the quorums overlap, and the cluster {ability}"
+        if deployment.down:
+            claim += f" while {down_text(deployment)}"
+        finished = [outcome for outcome in self.outcomes if outcome != LIMIT_REACHED]
+        limits = [QUORUMS_TOO_COMPLEX] if LIMIT_REACHED in self.outcomes else []
+        conclusion = conclusion_of(claim, finished, *limits)
+        has_quorums = all(system.is_quorum(deployment.servers) for system in deployment.quorums.values())
+        return replace(conclusion, outcome="vacuous") if conclusion.is_positive and not has_quorums else conclusion
 
     @property
     def tolerated_failures(self) -> int | None:
@@ -117,7 +142,8 @@ class DeploymentResult:
     def assumptions(self) -> list[str]:
         """The assumptions under which the verdict holds."""
         independence = INDEPENDENT_FAILURES if self.availability else None
-        return list(filter(None, [FIXED_MEMBERS, *assumptions_of(self.deployment), independence]))
+        running = None if self.deployment.down else NO_SERVER_DOWN
+        return list(filter(None, [FIXED_MEMBERS, running, *assumptions_of(self.deployment), independence]))
 
 
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
@@ -197,10 +223,7 @@ def check_deployment(
             result.availability.update(availability_of(search, deployment, risks))
     except SearchLimitError:
         result.outcomes.append(LIMIT_REACHED)
-    verdict = verdict_of(result.outcomes)
-    if verdict == "proved" and not all(each.is_quorum(deployment.servers) for each in deployment.quorums.values()):
-        verdict = "vacuous"
-    return replace(result, verdict=verdict, counterexample=splits[0] if splits else None)
+    return replace(result, counterexample=splits[0] if splits else None)
 
 
 LIMIT_REACHED = TheoremResult("The search is complete", "", "", "inconclusive", 0, "it stopped at its step limit")

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import chain
 
 from raftproof.errors import ModelError
-from raftproof.prove.results import TheoremResult
+from raftproof.prove.results import TheoremResult, conclusion_of
 from raftproof.prove.safety.executions import GuardError, usual_operation
 from raftproof.prove.safety.finite import LARGE, SMALL, find_counterexample, state_propositions
 from raftproof.prove.safety.induction_text import counterexample_text, summary
@@ -26,6 +26,7 @@ from raftproof.prove.safety.portfolio import (
 )
 from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
+from raftproof.verdict import BaseResult, Conclusion
 from raftproof.wording import counted
 from raftspec.logic import Specification, SpecificationError
 from raftspec.logic.well_formed import faults
@@ -75,8 +76,11 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
     return tuple(found)
 
 
+CLAIM = "the specification is safe for any number of servers, terms and entries"
+
+
 @dataclass(frozen=True)
-class SafetyProof:
+class SafetyProof(BaseResult):
     """The result of `prove_raft`: the outcome of each theorem, and the proofs that were found.
 
     Each theorem is split into proof obligations, and `found` records how each obligation was proved.
@@ -85,6 +89,11 @@ class SafetyProof:
     specification: Specification
     outcomes: tuple[TheoremResult, ...]
     found: Certificate
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """The overall conclusion, whose verdict is "proved" only if every theorem was proved."""
+        return conclusion_of(CLAIM, self.outcomes)
 
     def certificate(self) -> Certificate:
         """Return a certificate that records the proofs. Pass it to a later `prove_raft` to skip the proof search."""
@@ -124,9 +133,8 @@ def prove_raft(
         ModelError: The specification is not well formed.
 
     Examples:
-        >>> proof = prove_raft()  # doctest: +SKIP
-        >>> {outcome.verdict for outcome in proof.outcomes}  # doctest: +SKIP
-        {'proved'}
+        >>> prove_raft().verdict  # doctest: +SKIP
+        'proved'
     """
     if certificate is None:
         certificate = load_certificate()

@@ -260,7 +260,8 @@ def assert_plan_as_by_brute_force(change: Change) -> None:
     start, end = map(change.deployment, (change.first, change.last))
     temporary = [change.zone_of(each) for each in sorted(change.spares)]
     result = plan_change(start, end, [change.loss], joint=False, temporary=temporary)
-    assert result.verdict == ("proved" if change.is_possible() else "refuted")
+    assert result.search_conclusion.verdict == ("proved" if change.is_possible() else "refuted")
+    assert (result.verdict == "inconclusive") == bool(result.etcd_refusal(result.plan))
     if result.plan:
         unused = sorted(change.spares)
         names = {}

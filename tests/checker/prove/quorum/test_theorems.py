@@ -8,7 +8,7 @@ import pytest
 import z3
 
 from raftproof.errors import UsageError
-from raftproof.prove import TheoremResult, prove_quorums, queries, verdict_of
+from raftproof.prove import TheoremResult, conclusion_of, prove_quorums, queries
 from raftproof.prove.queries import Query, Theorem, ask, follow
 from raftproof.prove.quorum.theorems import (
     THEOREMS,
@@ -50,7 +50,7 @@ def test_every_theorem_is_proved() -> None:
     outcomes = prove_quorums()
     assert [outcome.name for outcome in outcomes] == ALL
     assert {outcome.verdict for outcome in outcomes} == {"proved"}
-    assert verdict_of(outcomes) == "proved"
+    assert conclusion_of("the claim", outcomes).verdict == "proved"
     for outcome in outcomes:
         assert outcome.source
         assert any(word in outcome.meaning for word in ("every", "for all", "only")), outcome.name
@@ -137,8 +137,8 @@ def test_only_unsat_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     assert found.verdict == "inconclusive"
     assert "reached its resource limit" in found.detail
     outcome = TheoremResult("name", "meaning", "source", found.verdict, 0.0, found.detail)
-    assert verdict_of([outcome]) == "inconclusive"
-    assert verdict_of([]) == "inconclusive"
+    assert conclusion_of("the claim", [outcome]).verdict == "inconclusive"
+    assert conclusion_of("the claim", []).verdict == "inconclusive"
 
 
 def test_an_argument_ends_where_it_fails() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raftproof.prove import prove_raft, verdict_of
+from raftproof.prove import prove_raft
 from raftproof.prove.safety.dependencies import PropositionId, dependencies_of, restrict
 from raftproof.prove.safety.obligations import GUARD, INITIAL_STATE, name_as_known, obligations
 from raftproof.prove.safety.portfolio import load_certificate
@@ -35,7 +35,7 @@ def test_every_hypothesis_of_a_stored_proof_is_kept(name: str) -> None:
 def test_a_lemma_about_votes_needs_no_quorum_overlap() -> None:
     specification = restricted_to("Voters Voted")
     assert specification.axioms == ()
-    assert verdict_of(prove_raft(CERTIFICATE, specification).outcomes) == "proved"
+    assert prove_raft(CERTIFICATE, specification).verdict == "proved"
 
 
 def test_without_a_stored_proof_every_invariant_counts() -> None:
@@ -44,4 +44,4 @@ def test_without_a_stored_proof_every_invariant_counts() -> None:
 
 
 def test_a_missing_dependency_makes_the_proof_fail() -> None:
-    assert verdict_of(prove_raft(CERTIFICATE, restrict(RAFT, [PropositionId("Voters Voted")])).outcomes) != "proved"
+    assert prove_raft(CERTIFICATE, restrict(RAFT, [PropositionId("Voters Voted")])).verdict != "proved"
