@@ -37,7 +37,7 @@ BLOCK = re.compile(
     r"(?:(?:(?!^```|^#).)*?^```text\n(?P<shown>.*?)^```\n)?",
     re.DOTALL | re.MULTILINE,
 )
-FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DEVIATES|UNAVAILABLE|violated")
+FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DEVIATES|UNAVAILABLE|INCONCLUSIVE|violated")
 INSTEAD = {
     "make run": "raftproof demo",
     "make test": "true",  # this is one of its tests
@@ -149,7 +149,9 @@ def execute(kind: str, code: str, directory: Path) -> str:
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     environment = os.environ | {"PATH": path, "COLUMNS": str(COLUMNS)}
     done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True)
-    assert done.returncode == 0 or (done.returncode in (1, 5) and FAILED.search(done.stdout)), f"{code}\n{done.stderr}"
+    assert done.returncode == 0 or (done.returncode in (1, 3, 5) and FAILED.search(done.stdout)), (
+        f"{code}\n{done.stderr}"
+    )
     return done.stdout
 
 
