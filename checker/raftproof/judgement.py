@@ -1,15 +1,16 @@
 """The answers of `raftproof judge`: accept, deviates, reject or inconclusive, with their reasons and assumptions.
 
-The first line of an "accept" verdict names its *gaps*: the parts of the input that were not checked, or that show too
-little. The answer is inconclusive, with the reason, if a limit was reached or the recording shows nothing at all.
+A judgement keeps two kinds of caveats apart. A *gap* says how little a fully checked input shows, and is only named in
+the first line of the report. An *open condition* says that a part of the input was not checked, or that the acceptance
+rests on a guess about this input, so it makes the verdict inconclusive.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
-from typing import Any
+from typing import Any, NamedTuple
 
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
 from raftproof.wording import counted, printable, requirement_text
 
 UNSAFE_MEANS = (
@@ -126,8 +127,34 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
     return f"{summary}, but {printable('; '.join(gaps))}" if gaps else summary
 
 
+class Doubt(NamedTuple):
+    """A skipped part of the input, or a guess about it. It is an open condition, or a gap if the user allows it.
+
+    Attributes:
+        name: The name that `--allow` takes.
+        text: A clause such as "the field :revision was ignored".
+        advice: The case in which the user can accept the doubt, as a clause that starts with "if".
+    """
+
+    name: str
+    text: str
+    advice: str
+
+
+def open_doubts(doubts: Iterable[Doubt], allow: Collection[str]) -> tuple[str, ...]:
+    """Return an open condition, with advice, for each doubt that the user has not allowed."""
+    return tuple(
+        f"{doubt.text}; {doubt.advice}, add --allow {doubt.name}" for doubt in doubts if doubt.name not in allow
+    )
+
+
+def allowed_doubts(doubts: Iterable[Doubt], allow: Collection[str]) -> tuple[str, ...]:
+    """Return a gap for each doubt that the user has allowed."""
+    return tuple(doubt.text for doubt in doubts if doubt.name in allow)
+
+
 @dataclass(frozen=True)
-class Judgement:
+class Judgement(BaseResult):
     """The result of checking an implementation: its servers' trace, its clients' history, or its running code.
 
     Read `verdict` for the outcome in one word, or call `str()` on the judgement for the full report.
@@ -139,12 +166,15 @@ class Judgement:
         against: The specification or model that the subject was checked against.
         assumptions: What the verdict assumes, beyond the recorded events.
         violation: The first event that violates a property, if there is one.
-        inconclusive_reason: Why the verdict is inconclusive, or "" if it is not.
+        open_conditions: The reasons why the check is incomplete, such as a limit or a part of the input that was
+            skipped. Unless there is a violation, any open condition makes the verdict inconclusive.
         details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
         deviations: The ways in which the implementation departed from the specification without violating a property.
         gaps: What an "accept" verdict does not cover. For example, if no compare-and-set ever succeeded, that case was
             never tested. These caveats appear in the report's first line, and do not change the verdict.
+        has_unconfirmed_violation: Whether one of the open conditions is a violation that the judge saw but could not
+            confirm, for example because the failing run was not reproducible.
     """
 
     subject: str
@@ -153,28 +183,40 @@ class Judgement:
     against: str
     assumptions: tuple[str, ...] = ()
     violation: Violation | None = None
-    inconclusive_reason: str = ""
+    open_conditions: tuple[str, ...] = ()
     details: Details = Details()
     seconds: float = 0.0
     deviations: tuple[Deviation, ...] = ()
     gaps: tuple[str, ...] = ()
+    has_unconfirmed_violation: bool = False
 
     @property
-    def verdict(self) -> Verdict:
-        """The overall verdict, in one word.
+    def conclusion(self) -> Conclusion:
+        """The claim and the evidence for it, from which `verdict` follows.
 
         The verdict is the first of these that applies:
 
         - "reject": a property was violated.
-        - "inconclusive": the check could not decide.
+        - "inconclusive": a condition is open.
         - "deviates": there is a deviation from the specification that you did not allow.
         - "accept": none of the above.
         """
+        return Conclusion(self._claim, self._outcome, self.open_conditions)
+
+    @property
+    def _claim(self) -> str:
+        return f"the {self.unit} of {self.subject} pass the check against {self.against}"
+
+    @property
+    def _outcome(self) -> Verdict:
         if self.violation:
             return "reject"
-        if self.inconclusive_reason:
-            return "inconclusive"
         return "accept" if all(deviation.is_allowed for deviation in self.deviations) else "deviates"
+
+    @property
+    def inconclusive_reason(self) -> str:
+        """The first and most important open condition, or "" if there is none."""
+        return next(iter(self.open_conditions), "")
 
     @property
     def is_accepted(self) -> bool:
@@ -198,8 +240,8 @@ class Judgement:
         names = [f"{one.guard}, which is allowed" if one.is_allowed else one.guard for one in self.unsafe]
         there_are = "there is an unsafe deviation" if len(names) == 1 else "there are unsafe deviations"
         warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
-        if self.inconclusive_reason:
-            return "; ".join([self.inconclusive_reason, *warnings])
+        if self.open_conditions:
+            return "; ".join([printable(self.inconclusive_reason), *warnings])
         return with_gaps(self._passed(self._checked_text), [*warnings, *self.gaps])
 
     @property
@@ -226,12 +268,18 @@ class Judgement:
         yield self.headline
         yield from self.body_lines()
 
+    def further_condition_lines(self) -> Iterator[str]:
+        """Yield the open conditions that the headline of an inconclusive verdict has no room for."""
+        if len(self.open_conditions) > 1 and not self.violation:
+            yield from titled("Also open", (f"- {printable(condition)}" for condition in self.open_conditions[1:]))
+
     def body_lines(self, is_brief: bool = False) -> Iterator[str]:
         """Yield the lines of the report that follow the headline. If `is_brief` is true, omit some statistics.
 
         Each paragraph starts with an empty line.
         """
         for paragraph in (
+            self.further_condition_lines(),
             self._stop_lines(),
             self.details.evidence(),
             self._deviation_lines(is_brief),
@@ -250,8 +298,8 @@ class Judgement:
             yield from self._state_lines(self.violation)
             if self.checked:
                 yield f"  No violation was found in the preceding {checked}."
-        elif self.inconclusive_reason:
-            yield f"{checked} {'was' if is_one else 'were'} checked before that."
+        elif self.open_conditions and self.checked:
+            yield f"No violation was found in the {checked} that {'was' if is_one else 'were'} checked."
 
     def _state_lines(self, violation: Violation) -> Iterator[str]:
         for title, values in (("State before this event", violation.before), ("Reported state", violation.after)):
@@ -285,9 +333,10 @@ class JudgeInterrupt(KeyboardInterrupt):
 
 def document_of(judgement: Judgement) -> dict[str, Any]:
     """Return the fields of a judgement for a JSON document."""
+    names = [field.name for field in fields(Judgement) if field.name != "open_conditions"]
     return {
-        "verdict": judgement.verdict,
-        **{field.name: getattr(judgement, field.name) for field in fields(Judgement)},
+        **judgement.conclusion.to_dict(),
+        **{name: getattr(judgement, name) for name in names},
         "inconclusive_reason": judgement.inconclusive_reason or None,
         "seconds": round(judgement.seconds, 3),
     }

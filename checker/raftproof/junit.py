@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 from xml.etree import ElementTree
 
+from raftproof.verdict import NEGATIVE, Conclusion
 from raftproof.wording import printable
 
 
@@ -21,6 +22,13 @@ class JunitCase(NamedTuple):
     seconds: float | None = None
     has_gaps: bool = False
     """Whether to show the message even though the test passed."""
+
+
+def junit_outcome(conclusion: Conclusion) -> str:
+    """Return the `outcome` of the test case for a conclusion: a failure if a fault was found, else an error or ""."""
+    if conclusion.is_positive:
+        return ""
+    return "failure" if conclusion.verdict in (*NEGATIVE, "deviates") else "error"
 
 
 def junit_xml(name: str, seconds: float, cases: Iterable[JunitCase]) -> str:

@@ -16,7 +16,7 @@ VIOLATION = Violation("step 2", "an event", "a rule", "a reason")
         (Judgement("a", 1, "operations", ""), "a: 1 operation is allowed"),
         (Judgement("a", 2, "operations", ""), "a: all 2 operations are allowed"),
         (Judgement("a", 1, "steps", "", violation=VIOLATION), "found in the preceding 1 step."),
-        (Judgement("a", 1, "events", "", inconclusive_reason="a limit"), "1 event was checked before that"),
+        (Judgement("a", 1, "events", "", open_conditions=("a limit",)), "in the 1 event that was checked"),
     ],
 )
 def test_a_judgement_counts_in_singular_and_plural(judgement: Judgement, text: str) -> None:

@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
-from itertools import chain
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -171,7 +170,7 @@ def running(command: AdapterOrCommand, timeout: float, recording: CoverageRecord
 
 def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:
     return AdapterJudgement(
-        adapter.name, 0, "steps", TraceValidator.against, inconclusive_reason=reason, command=adapter.name
+        adapter.name, 0, "steps", TraceValidator.against, open_conditions=(reason,), command=adapter.name
     )
 
 
@@ -242,7 +241,7 @@ def replay_schedule(
     impossible = len({event.number for event in saved.events} - {event.number for event in run.cluster.events})
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
-        judgement = replace(judgement, inconclusive_reason=reason)
+        judgement = replace(judgement, open_conditions=(reason,))
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
 
 
@@ -263,7 +262,7 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         against=TraceValidator.against,
         assumptions=cluster.validator.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
-        inconclusive_reason=next(chain(errors, lacking_requests(cluster.unsupported)), ""),
+        open_conditions=(*errors, *lacking_requests(cluster.unsupported)),
         deviations=deviations_of(cluster.validator.deviations, counts, baseline),
         findings=tuple(findings),
         queue_steps=cluster.validator.queue_steps,

@@ -15,8 +15,8 @@ from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.adapter.suite.batches import BatchResult
-from raftproof.adapter.suite.parts import ExplorationPart, RandomPart, ScriptPart
-from raftproof.adapter.suite.rounds import METHODS, AdapterSuite
+from raftproof.adapter.suite.parts import ExplorationPart, RandomPart, ScriptPart, SuitePart
+from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
 from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
@@ -58,7 +58,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     The judge controls the library through a small program, the adapter. Read `verdict` for the outcome, and `findings`
     for the problems that were found. Deviations from the Raft specification count as problems, unless you accepted them
-    with the `baseline` or `allow` argument of `judge_adapter`.
+    with the `baseline` or `allow` argument of `judge_adapter`. The verdict is "reject" if the library violated a safety
+    property or panicked, or if the cluster got stuck.
 
     Attributes:
         command: The command that starts the adapter.
@@ -75,7 +76,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
         is_vacuous: True if you selected a single search with the `explore` argument, and that search never reached the
-            situation that it was designed to test.
+            situation that it was designed to test. The verdict is then "vacuous" instead of "accept".
     """
 
     command: str = ""
@@ -93,18 +94,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     is_vacuous: bool = False
 
     @property
-    def verdict(self) -> Verdict:
-        """The overall verdict on the library, which is the first of these that applies.
-
-        - "reject": the library violated a safety property or panicked, or the cluster got stuck.
-        - "inconclusive": the tests could not decide.
-        - "deviates": the library departed from the specification in a way that you did not allow.
-        - "vacuous": you ran one search with `judge_adapter(explore=...)`, but it never reached the situation that it
-          was meant to test.
-        - "accept": none of the above.
-        """
-        verdict = super().verdict
-        return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
+    def _outcome(self) -> Verdict:
+        outcome = super()._outcome
+        return "vacuous" if outcome == "accept" and self.is_vacuous else outcome
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:
@@ -145,8 +137,12 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )
     is_vacuous = plan.single is not None and any(each.ending == "vacuous" for each in judgement.explorations)
-    doubt = next(doubts(suite, judgement), "")
-    return replace(judgement, inconclusive_reason=doubt, is_vacuous=is_vacuous, gaps=tuple(find_gaps(suite, judgement)))
+    return replace(
+        judgement,
+        open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement))),
+        is_vacuous=is_vacuous,
+        gaps=tuple(find_gaps(suite, judgement)),
+    )
 
 
 def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
@@ -219,7 +215,7 @@ def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput
     return tuple(input for input in unseen if has_drawn or input.reason in ("not declared", "unsupported"))
 
 
-def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     """Yield the reasons why a clean run is inconclusive."""
     if suite.early_end:
         yield suite.early_end
@@ -227,9 +223,7 @@ def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     for each in judgement.questions:
         if each.answer in ("no", "not_asked"):
             yield f'the adapter did not pass the self-check question "{each.question}"'
-    for exploration in judgement.explorations:
-        if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
-            yield exploration.reason
+    yield from undecided_explorations(suite, judgement)
     for result in suite.results:
         yield from lacking_requests(result.unsupported)
     if sampled_steps(suite.results) >= ENOUGH_STEPS:
@@ -245,6 +239,40 @@ def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
             (f"{result.part}: {result.left_out}" for result in suite.results),
             "the adapter cannot run any part of the suite",
         )
+    elif not suite.early_end:
+        yield from unrun_methods(suite)
+
+
+def undecided_explorations(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    """Yield the explorations that are unsound, and a single requested exploration that did not finish."""
+    for exploration in judgement.explorations:
+        if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
+            yield exploration.reason
+        elif suite.plan.single and exploration.ending == "finding" and not judgement.findings:
+            # An allowed deviation is no finding of the report, but it can end the search all the same.
+            yield f"the exploration stopped before it was complete: {exploration.reason}"
+
+
+def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
+    """Yield an open condition for each method that --only asked for, but of which nothing ran.
+
+    The default suite asks only for whatever the adapter supports, so a missing method is a gap there.
+    """
+    plan = suite.plan
+    if plan.single is not None or set(plan.methods) == set(METHODS):
+        return
+    ran = {method_of(result.part) for result in suite.results if result.exploration or result.runs}
+    for method in plan.methods:
+        if method not in (*ran, "self-check"):
+            yield f"--only {method} tested nothing, because the adapter does not support it; leave out that option"
+
+
+def method_of(part: SuitePart) -> Method | None:
+    if isinstance(part, RandomPart):
+        return "ticks" if part.method == "ticks" else "random"
+    if isinstance(part, ExplorationPart):
+        return "explorations"
+    return "scripts" if isinstance(part, ScriptPart) else None
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:

@@ -65,6 +65,7 @@ class SuiteJudgement(Judgement, Generic[R]):
 
     def _lines(self) -> Iterator[str]:
         yield self.headline
+        yield from self.further_condition_lines()
         for number, finding in enumerate(self.findings, 1):
             # The title of a liveness violation would repeat the beginning of its reason.
             title = FINDING_NOUNS[finding.kind] if finding.kind == "standstill" else finding.title

@@ -81,11 +81,11 @@ def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
     return Violation(where, call_line(call), anomaly.rule or rule, anomaly.reason)
 
 
-def limit_text(judged: Sequence[PartVerdict], model: Model) -> str:
-    """Return why a search is inconclusive; "" if all parts are decided."""
+def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ...]:
+    """Return the open condition of a search that has stopped at a limit, or nothing if all parts are decided."""
     inconclusive = [each for each in judged if each.found.linearizable is None]
     if not inconclusive:
-        return ""
+        return ()
     first = inconclusive[0]
     reason = f"stopped at {first.found.inconclusive_reason}"
     if keys_text(first.part):
@@ -94,7 +94,7 @@ def limit_text(judged: Sequence[PartVerdict], model: Model) -> str:
         reason += f", {len(inconclusive)} of {len(judged)} keys are inconclusive"
     if INVARIANTS in model.consistencies:
         reason += "; the invariants hold (--consistency invariants)"
-    return reason
+    return (reason,)
 
 
 def keys_text(part: HistoryPart) -> str:

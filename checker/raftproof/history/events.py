@@ -15,6 +15,7 @@ from raftproof.errors import FormatError
 from raftproof.history.refusals import refusal_of
 from raftproof.history.values import distinct, same, short_text, text_of
 from raftproof.history.watch_streams import RecordedWatch
+from raftproof.judgement import Doubt
 
 EventType = Literal["invoke", "ok", "fail", "info"]
 
@@ -194,8 +195,9 @@ class ClientHistory:
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. If None, the
             parser decides by looking at the values.
         assumptions: What the parser had to guess about the file.
-        gaps: Short notes on what the parser skipped, such as "2 files were not read". If the history is accepted, these
-            notes appear in the report's first line.
+        gaps: Short notes on what the parser skipped because it cannot show a fault, such as ordinary log messages. If
+            the history is accepted, these notes appear in the report's first line.
+        doubts: What the parser skipped although it might show a fault, such as an unknown field of a response.
         times: The timestamp of each event, with None for an event that has no timestamp.
         ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The etcd watches that clients opened, with the responses that they received.
@@ -218,6 +220,7 @@ class ClientHistory:
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)
+    doubts: list[Doubt] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
     ordered_by: Literal["lines", "times"] = "lines"
     watches: list[RecordedWatch] = field(default_factory=list)

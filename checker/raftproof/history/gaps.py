@@ -1,4 +1,4 @@
-"""What an "accept" verdict does not cover: input that was not checked, and faults that the history cannot reveal."""
+"""What an "accept" verdict does not cover: the faults that a fully checked history cannot reveal."""
 
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any
@@ -7,6 +7,9 @@ from raftproof.history.events import ClientHistory
 from raftproof.history.models.base import FINAL_READS, KeySpan, Model
 from raftproof.history.values import distinct
 from raftproof.wording import counted, listed_briefly
+
+DOUBT_NAMES = ("unknown-fields", "unknown-processes", "skipped-lines", "unread-files", "unchecked-watches")
+"""The parts of a history that may go unchecked. Each is an open condition, unless `--allow` turns it into a gap."""
 
 MIN_SUCCESS_SHARE = 0.25
 """Faults and refused compare-and-sets often cost a healthy test half of its operations, so the limit is lower."""

@@ -10,7 +10,7 @@ For a history with watches, `watches.search` performs the first two checks, beca
 """
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -18,7 +18,7 @@ from typing import Any
 from raftproof.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.errors import UsageError, unknown_name
 from raftproof.history.catalogue import require_names
-from raftproof.history.details import anomaly_violation, details, limit_text, search_violation
+from raftproof.history.details import anomaly_violation, details, reached_limits, search_violation
 from raftproof.history.events import (
     UNKNOWN,
     ClientEvent,
@@ -31,7 +31,7 @@ from raftproof.history.explanation import (
     first_impossible,
     initial_value_advice,
 )
-from raftproof.history.gaps import find_gaps
+from raftproof.history.gaps import DOUBT_NAMES, find_gaps
 from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.history.loading import load
 from raftproof.history.models.anomaly import Anomaly
@@ -42,7 +42,7 @@ from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.sequential import SequentialSearch
 from raftproof.history.shrinking import explain
 from raftproof.history.watches.search import WatchSearch
-from raftproof.judgement import JudgeInterrupt
+from raftproof.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
 
 MAX_CONFIGURATIONS = 2_000_000
 """Limit for a search. Most histories need thousands."""
@@ -63,6 +63,13 @@ AIMS = {
 UNKNOWN_OUTCOMES = "an operation with an unknown outcome may take effect at any time after its invocation, or never"
 
 
+WATCHES_NOT_CHECKED = Doubt(
+    "unchecked-watches",
+    "the watches were not checked, because that requires the linearizable etcd model",
+    "if you want to check only the operations",
+)
+
+
 def judge_history(
     source: str | Path | Iterable[ClientEvent],
     *,
@@ -71,6 +78,7 @@ def judge_history(
     consistency: str | None = None,
     initial: Any = UNKNOWN,
     independent: bool | None = None,
+    allow: Collection[str] = (),
     shrink: bool = True,
     max_configurations: int | None = MAX_CONFIGURATIONS,
     max_seconds: float | None = None,
@@ -90,6 +98,8 @@ def judge_history(
         initial: The initial value of the store, or of each key.
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. By default,
             this is inferred from the history.
+        allow: The parts of the history that may go unchecked, such as "unknown-fields". docs/reference/histories.md
+            lists the names.
         shrink: Whether to reduce a violation to a minimal set of operations that contradict each other.
         max_configurations: The maximum number of configurations (partial linearizations) that the search may visit,
             or None for no limit.
@@ -99,8 +109,9 @@ def judge_history(
 
     Returns:
         A judgement with the verdict "accept", "reject" or "inconclusive", and the reasons for it. The verdict is
-        inconclusive if a limit is reached or if there is nothing to check, for example because every operation timed
-        out. The judgement's `gaps` attribute lists any caveats to an "accept", such as "no cas succeeded".
+        inconclusive if a limit is reached, if a part of the history was not checked, or if there is nothing to check,
+        for example because every operation timed out. The judgement's `gaps` attribute lists any caveats to an
+        "accept", such as "no cas succeeded".
 
     Raises:
         FormatError: The history cannot be read, is invalid, or contains operations that the model does not support.
@@ -123,6 +134,9 @@ def judge_history(
     """
     start = time.monotonic()
     require_names(format, model)
+    for name in allow:
+        if name not in DOUBT_NAMES:
+            raise unknown_name("name for --allow", name, DOUBT_NAMES)
     limits = SearchLimits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
@@ -135,10 +149,18 @@ def judge_history(
         judgement = judgement_so_far(blank, interrupt)
         judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
         raise JudgeInterrupt(judgement) from interrupt
-    if judgement.is_accepted:
-        gaps = find_gaps(loaded.history, loaded.model, judgement.consistency)
-        judgement = replace(judgement, gaps=(*gaps, *judgement.gaps))
+    if not judgement.violation:
+        judgement = with_caveats(judgement, loaded.history, allow)
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
+
+
+def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
+    """Add what was not checked to a judgement without a violation, and add the gaps if it is still accepted."""
+    conditions = (*judgement.open_conditions, *open_doubts(judgement.doubts, allow))
+    if conditions:
+        return replace(judgement, open_conditions=conditions, gaps=())
+    gaps = find_gaps(history, judgement.model, judgement.consistency)
+    return replace(judgement, gaps=(*gaps, *allowed_doubts(judgement.doubts, allow), *judgement.gaps))
 
 
 def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:
@@ -147,7 +169,7 @@ def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> H
     if isinstance(interrupt, JudgeInterrupt) and in_order_of_time(blank.history) is None:
         assert isinstance(interrupt.judgement, HistoryJudgement)
         return interrupt.judgement
-    return replace(blank, checked=0, inconclusive_reason="interrupted")
+    return replace(blank, checked=0, open_conditions=("interrupted",))
 
 
 def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
@@ -168,10 +190,11 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
             *model.assumptions(),
             *history.assumptions,
         ),
-        inconclusive_reason="" if history.calls else "the history has no operation that can be judged",
+        open_conditions=() if history.calls else ("the history has no operation that can be judged",),
         model=model,
         history=history,
         consistency=consistency,
+        doubts=tuple(history.doubts),
     )
 
 
@@ -192,17 +215,19 @@ class HistoryJudge:
         If its times contradict the order of its lines, either may be wrong. Then both orders must give one verdict.
         """
         by_line = self._check_all(blank, shrink)
-        sorted_history = None if by_line.inconclusive_reason else in_order_of_time(blank.history)
+        sorted_history = None if by_line.open_conditions else in_order_of_time(blank.history)
         if sorted_history is None:
             return by_line
         by_time = self._check_all(replace(blank, history=sorted_history), shrink=False)
-        if by_time.inconclusive_reason or by_time.verdict == by_line.verdict:
+        if by_time.verdict == by_line.verdict or (by_line.violation and by_time.open_conditions):
             return by_line
         reason = (
             f"the times go back: {by_line.verdict} in the order of the lines, {by_time.verdict} in that of the times; "
             "sort the events, or give each an :index"
         )
-        return replace(blank, checked=0, inconclusive_reason=reason)
+        has_violation = bool(by_line.violation or by_time.violation)
+        conditions = (reason, *by_time.open_conditions)
+        return replace(blank, checked=0, open_conditions=conditions, has_unconfirmed_violation=has_violation)
 
     def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
         model = blank.model
@@ -212,7 +237,7 @@ class HistoryJudge:
         if judgement.is_accepted:
             reason = model.lacks_evidence(history, judgement.consistency)
             if reason:
-                return replace(judgement, checked=0, inconclusive_reason=reason)
+                return replace(judgement, checked=0, open_conditions=(reason,))
         return judgement
 
     def _check_with_watches(self, blank: HistoryJudgement) -> HistoryJudgement | None:
@@ -230,9 +255,7 @@ class HistoryJudge:
         if judgement.is_accepted and blank.model.needs_search and judgement.consistency == LINEARIZABLE:
             judgement = self._check_linearizability(judgement, parts, shrink)
         if judgement.is_accepted and blank.history.watches:
-            return replace(
-                judgement, gaps=("the watches were not checked, because that requires the linearizable etcd model",)
-            )
+            return replace(judgement, doubts=(*judgement.doubts, WATCHES_NOT_CHECKED))
         return judgement
 
     def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:
@@ -251,7 +274,7 @@ class HistoryJudge:
                 violation = anomaly_violation(anomaly, judgement.consistency)
                 return replace(judgement, checked=0, violation=violation, anomaly=anomaly)
         except LimitError as limit:
-            return replace(judgement, checked=0, inconclusive_reason=f"stopped at {limit}")
+            return replace(judgement, checked=0, open_conditions=(f"stopped at {limit}",))
         return judgement
 
     def _anomalies(
@@ -283,7 +306,7 @@ class HistoryJudge:
         rejected = [each for each in judged if each.found.linearizable is False]
         if not rejected:
             return replace(
-                judgement, parts=judged, checked=count(decided), inconclusive_reason=limit_text(judged, model)
+                judgement, parts=judged, checked=count(decided), open_conditions=reached_limits(judged, model)
             )
 
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)

@@ -31,7 +31,7 @@ from raftproof.history.events import (
     paired,
 )
 from raftproof.history.formats import robustness
-from raftproof.history.formats.folders import find_runs, history_file
+from raftproof.history.formats.folders import find_runs, history_file, unread_files
 from raftproof.history.formats.jepsen import quoted
 from raftproof.history.formats.json_lines import READS
 from raftproof.history.models.base import Model, SingleValueModel
@@ -87,7 +87,7 @@ def read_file(
     if other_runs:
         raise FormatError(name, 0, f"this folder contains {len(other_runs) + 1} runs: expected one, such as {source}")
     if given_format in (None, "etcd-robustness") and os.path.isdir(source) and robustness.is_report(source):
-        history = ClientHistory(str(source))
+        history = ClientHistory(str(source), doubts=unread_files(Path(source)))
         return with_model(
             history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
         )
@@ -97,6 +97,8 @@ def read_file(
             raise lines.error(NO_OPERATIONS, 0)
         require_no_trace(lines)
         history = ClientHistory(lines.name, independent=independent)
+        if os.path.isdir(source):
+            history.doubts += unread_files(Path(source))
         format = given_format or format_of(lines)
         if not given_format:
             history.assumptions.append(f"the format is {format}, as detected from the first line")

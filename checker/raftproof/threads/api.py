@@ -186,13 +186,13 @@ def replay_program(build: Builder, folder: str | Path, schedule: str | Path, pro
     skipped = (SkippedPart("all other schedules", "after changing the code, run without --replay"),)
     judgement = ThreadsJudgement(f"{folder} (replay)", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:
-        return replace(judgement, inconclusive_reason=NOT_REPEATED)
+        return replace(judgement, open_conditions=(NOT_REPEATED,))
     findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
     reason = f"this run does not violate {saved.rule}; either the bug is fixed, or the changed code ran differently"
     return replace(
         judgement,
         violation=findings[0].main.violation if findings else None,
-        inconclusive_reason="" if findings else run.limit or reason,
+        open_conditions=() if findings else (run.limit or reason,),
         findings=findings,
         seconds=time.monotonic() - started,
         log=run.output,

@@ -100,6 +100,7 @@ class RunTotals:
 
 
 NOT_REPEATED = "the run is not reproducible; does the code use real time, files, sockets or the addresses of pointers?"
+VIOLATION_NOT_REPEATED = f"a property was violated, but {NOT_REPEATED}"
 
 
 def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], seeds: range) -> RunTotals:
@@ -122,7 +123,7 @@ def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], se
         elif symptoms - known or (seed - plan.first_seed) % REPEAT_EVERY == 0:
             totals.add(RunTotals(work=run.work, repeated_runs=1))
             if not run.repeats(program.run(run.schedule)):
-                totals.doubts[seed] = NOT_REPEATED
+                totals.doubts[seed] = VIOLATION_NOT_REPEATED if violations else NOT_REPEATED
                 continue
         known |= symptoms
         totals.candidates += [candidate_of(run, each, schedule, f"{part}, seed {seed}") for each in violations]

@@ -10,7 +10,7 @@ from raftproof.findings.symptoms import FaultClass, Symptom
 from raftproof.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.threads.reproductions import RunReproduction
 from raftproof.threads.schedules import RECOVERY_TIME, SECOND
-from raftproof.threads.suite import NOT_REPEATED, SHORT_TIMELINE, ThreadsSuite
+from raftproof.threads.suite import NOT_REPEATED, SHORT_TIMELINE, VIOLATION_NOT_REPEATED, ThreadsSuite
 from raftproof.wording import counted, listed_briefly
 from raftspec import properties
 
@@ -49,6 +49,7 @@ def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart],
     totals = suite.totals
     findings = short_first(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
     untested = [part.name for part in (*left_out, *not_observed(suite))]
+    is_unconfirmed = VIOLATION_NOT_REPEATED in totals.doubts.values() or not all(suite.reproductions.values())
     return ThreadsJudgement(
         subject=subject,
         checked=totals.runs.total(),
@@ -56,9 +57,10 @@ def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart],
         against=AGAINST,
         assumptions=ASSUMPTIONS,
         violation=findings[0].main.violation if findings else None,
-        inconclusive_reason=str(next(doubts(suite), "")),
+        open_conditions=tuple(map(str, doubts(suite))),
         seconds=seconds,
         gaps=(f"these runs do not cover {listed_briefly(untested, 'or')}",) if untested else (),
+        has_unconfirmed_violation=is_unconfirmed,
         findings=findings,
         skipped=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
         statistics=dict(sorted(totals.statistics.items())),

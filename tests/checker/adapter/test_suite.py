@@ -245,3 +245,15 @@ def test_an_adapter_for_single_servers_only_is_not_accepted() -> None:
         return {"unsupported": "too many"} if is_refused else ask(request)
 
     assert sampled(Changed(change), servers=None).verdict == "inconclusive"
+
+
+def test_a_requested_method_that_cannot_run_is_an_open_condition() -> None:
+    def without_state_hash(request: Mapping[str, Any], ask: Ask) -> Any:
+        response = ask(request)
+        if request["do"] == "begin":
+            return response | {"can": [name for name in response["can"] if name != "run"]}
+        return response
+
+    judgement = sampled(Changed(without_state_hash), 100, only=["random", "explorations"], servers=1)
+    assert judgement.verdict == "inconclusive"
+    assert judgement.inconclusive_reason.startswith("--only explorations tested nothing")

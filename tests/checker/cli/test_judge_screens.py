@@ -184,4 +184,4 @@ def test_control_c_keeps_a_result_that_was_waiting_behind_a_slow_file() -> None:
             press_control_c()
 
     reports = history_command.reports_in_order([GOOD, STALE], judge_history, SlowFirstTask())
-    assert [report.verdict for report in reports] == ["inconclusive", "reject"]
+    assert [report.label for report in reports] == ["inconclusive", "reject"]

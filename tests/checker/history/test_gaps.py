@@ -36,8 +36,6 @@ def write_run(folder: Path, operations: str) -> Path:
         (f"{COMPLETE}; fail write 2; info write 3", None, ": no violation in 4 operations, of which 2 succeeded"),
         (COMPLETE + "; info cas [1 2]" * 7, None, "but only 2 of 9 operations succeeded; no cas succeeded"),
         (f"{COMPLETE}; fail cas [2 3] :error :precondition-failed", None, "2 succeeded, but no cas succeeded"),
-        (f"{COMPLETE} :revision 7", None, "but the field :revision was ignored"),
-        (f"{COMPLETE}}} {{:process :admin :type :info :f :write", None, "the events of process :admin were ignored"),
         (f"{COMPLETE}}} {{:process :nemesis :type :info :f :kill", None, ": all 2 operations are allowed"),
         (f"{COMPLETE}; ok write 2", None, "but 1 acknowledged write was not checked by a later read"),
         ("ok write 0; " * 9 + f"{COMPLETE}; ok write 2", None, ": all 12 operations are allowed"),

@@ -3,7 +3,7 @@
 import random
 import re
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cache
 from pathlib import Path
 
@@ -17,6 +17,8 @@ from tests.conftest import ROOT
 TABLE = (ROOT / "docs/reference/traces.md").read_text("utf-8").split("### Supported uses")[1]
 USES = re.findall(r"\| `([a-z,-]+)` \|$", TABLE, re.MULTILINE)
 FAULTS = {"elections", "loss", "crashes"}
+GUESSES = {"reject": "rejected-changes", "update-node": "unrecorded-updates"}
+"""The features of the recorder whose traces are accepted only with a name for --allow."""
 
 
 @cache
@@ -56,8 +58,8 @@ def impossible_variants(event: Event) -> Iterator[tuple[str, Event]]:
         yield "an acknowledgement beyond the log", changed(event, "msg", "index", event["log"] + 1)
 
 
-def check_recording(events: list[Event], directory: Path) -> None:
-    judgement = judge_events(events, directory)
+def check_recording(events: list[Event], directory: Path, features: Collection[str]) -> None:
+    judgement = judge_events(events, directory, [name for feature, name in GUESSES.items() if feature in features])
     assert judgement.is_accepted, str(judgement)
     places = list(range(7, len(events)))  # the bootstrap of the first server may name any members
     random.Random(0).shuffle(places)
@@ -70,7 +72,7 @@ def check_recording(events: list[Event], directory: Path) -> None:
 
 @pytest.mark.parametrize("use", [pytest.param(use, marks=[pytest.mark.thorough] * (use == "node")) for use in USES])
 def test_a_use_is_accepted_and_its_corruptions_are_rejected(etcd_raft: Path, tmp_path: Path, use: str) -> None:
-    check_recording(record_with_effect(etcd_raft, use), tmp_path)
+    check_recording(record_with_effect(etcd_raft, use), tmp_path, use.split(","))
 
 
 def test_the_table_contains_every_feature_of_the_recorder(etcd_raft: Path) -> None:
@@ -84,4 +86,4 @@ def test_uses_can_be_combined(etcd_raft: Path, tmp_path: Path, seed: int) -> Non
     # A server that joins cannot learn the initial members if the application skips the bootstrap.
     uses = random.Random(seed).sample([use for use in USES if use not in ("node", "skip-bootstrap")], 10)
     features = frozenset(FAULTS.union(*(use.split(",") for use in uses)))
-    check_recording(parse_events(record(etcd_raft, features, seed, 900)), tmp_path)
+    check_recording(parse_events(record(etcd_raft, features, seed, 900)), tmp_path, features)

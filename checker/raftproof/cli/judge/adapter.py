@@ -16,7 +16,7 @@ from raftproof.adapter.suite.rounds import METHODS
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, parse_network, restrict_bounds, with_bounds
-from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
+from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
@@ -133,7 +133,7 @@ def adapter(
       0  accept
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
-      3  inconclusive: Ctrl-C, a limit, or an adapter that fails its self-check
+      3  inconclusive: Ctrl-C, a limit, a failed self-check, or a requested test that could not run
       4  vacuous: with your bounds, a required situation (such as an election) never occurred
       5  deviates: some steps are not in the specification, but no property is violated
 
@@ -197,7 +197,7 @@ def finish(judgement: AdapterJudgement, baseline: Path | None, json: str | None)
         added = extend_baseline(baseline, judgement.deviation_counts)
         print_text(f"{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
-    return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]
+    return USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
 
 
 def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> bool:

@@ -11,7 +11,7 @@ import typer
 
 from raftproof.budget import SearchProgress, default_memory
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
+from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge import history_report
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.output import print_text, write_document
@@ -21,6 +21,7 @@ from raftproof.files import require_writable, write_file
 from raftproof.history import UNKNOWN, HistoryJudgement
 from raftproof.history.catalogue import FORMATS, MODELS
 from raftproof.history.formats.folders import find_runs
+from raftproof.history.gaps import DOUBT_NAMES
 from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
 from raftproof.history.loading import ValueText
 from raftproof.history.models.transactions import ISOLATION_LEVELS
@@ -41,6 +42,11 @@ FORMAT = HISTORY.option(
     f"The file format: {'; '.join(f'{name} ({form.title})' for name, form in FORMATS.items())}. [default: detected]",
 )
 INDEPENDENT = HISTORY.flag("Treat values as [key value] pairs, as in Jepsen's independent tests. [default: detected]")
+ALLOW = HISTORY.option(
+    "NAME",
+    f"Accept the history although a part of it was not checked (repeatable): {', '.join(DOUBT_NAMES)}. An "
+    "inconclusive report says which name applies.",
+)
 MODEL = STORE.option(
     "MODEL", f"The store's data type: {', '.join(MODELS)}. [default: detected from the format and the operations]"
 )
@@ -81,6 +87,7 @@ def history(
     files: Annotated[list[str], FILES],
     format: Annotated[str | None, FORMAT] = None,
     independent: Annotated[bool | None, INDEPENDENT] = None,
+    allow: Annotated[list[str] | None, ALLOW] = None,
     model: Annotated[str | None, MODEL] = None,
     consistency: Annotated[str | None, CONSISTENCY] = None,
     initial: Annotated[str | None, INITIAL] = None,
@@ -106,7 +113,7 @@ def history(
       0  accept
       1  reject
       2  invalid options or history
-      3  inconclusive: Ctrl-C, a limit, or too little to check (say, every operation failed)
+      3  inconclusive: Ctrl-C, a limit, input that was not checked, or too little to check
 
     Examples:
       raftproof judge history history.edn
@@ -123,6 +130,7 @@ def history(
         judge_with_progress,
         format=format,
         independent=independent,
+        allow=allow or (),
         model=model,
         consistency=consistency,
         initial=UNKNOWN if initial is None else ValueText(initial),
@@ -210,17 +218,17 @@ def judge_several(
         reports.append(report)
         if verbose:
             print_text(f"{report.text}\n", json)
-        elif report.verdict != "accept" or len(files) <= MAX_LISTED_FILES:
+        elif not report.conclusion.is_positive or len(files) <= MAX_LISTED_FILES:
             print_text(report.headline, json)
         elif len(reports) % math.ceil(len(files) / MAX_LISTED_FILES) == 0:
             print_text(history_report.progress_line(reports, len(files)), json)
-    verdict = history_report.worst_verdict(reports)
+    overall = history_report.HistoriesReport(reports)
     write_junit(reports, junit)
-    write_document("histories", {"verdict": verdict, "histories": [report.document for report in reports]}, json)
+    write_document("histories", overall.to_dict(), json)
     if not verbose:
         print_text("\n".join(["", *wrapped(SEVERAL_NOT_COVERED)]), json)
     print_text(f"\n{history_report.summary_line(reports)}", json)
-    return USAGE_ERROR if verdict == history_report.UNREADABLE else EXIT_CODES[verdict]
+    return USAGE_ERROR if overall.is_invalid else exit_code(overall.conclusion)
 
 
 def write_junit(reports: Sequence[history_report.FileReport], path: Path | None) -> None:

@@ -2,29 +2,33 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.judgement import Judgement, document_of
-from raftproof.junit import JunitCase, junit_xml
+from raftproof.junit import JunitCase, junit_outcome, junit_xml
+from raftproof.verdict import BaseResult, Conclusion, Verdict
 
 UNREADABLE = "unreadable"
-"""Takes the place of a verdict if a file is invalid. The other files are still judged."""
+"""Labels the inconclusive result for a file if that file is invalid. The other files are still judged."""
 
 PARTICIPLES = {"accept": "accepted", "reject": "rejected"}
 
-WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "deviates", "accept")
+WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "accept")
 """A violation comes first: it is certain, whatever the other files contain."""
 
 
 class FileReport(NamedTuple):
-    """The result for one file, as JSON values and as text."""
+    """The result for one file: its conclusion, its JSON values and its text."""
 
+    conclusion: Conclusion
     document: dict[str, Any]
     text: str
 
     @property
-    def verdict(self) -> str:
+    def label(self) -> str:
+        """The verdict, or UNREADABLE."""
         return str(self.document["verdict"])
 
     @property
@@ -36,31 +40,56 @@ class FileReport(NamedTuple):
         return self.text.partition("\n")[0]
 
 
+@dataclass(frozen=True)
+class HistoriesReport(BaseResult):
+    """The results for several files. One rejected history refutes the claim, and any other problem leaves it open."""
+
+    files: Sequence[FileReport]
+
+    @property
+    def conclusion(self) -> Conclusion:
+        outcome: Verdict = "reject" if any(file.label == "reject" for file in self.files) else "accept"
+        conditions = [
+            f"{file.document['subject']}: {condition}"
+            for file in self.files
+            for condition in file.conclusion.open_conditions
+        ]
+        accepted = sum(file.conclusion.is_positive for file in self.files)
+        partial_claim = f"{accepted} of {len(self.files)} histories pass the check" if accepted else ""
+        return Conclusion(f"all {len(self.files)} histories pass the check", outcome, tuple(conditions), partial_claim)
+
+    @property
+    def is_invalid(self) -> bool:
+        """Whether a file is unreadable, and no other file has a violation that would take precedence."""
+        return self.verdict != "reject" and any(file.label == UNREADABLE for file in self.files)
+
+    def to_dict(self) -> dict[str, Any]:
+        label = UNREADABLE if self.is_invalid else self.verdict
+        return {**self.conclusion.to_dict(), "verdict": label, "histories": [file.document for file in self.files]}
+
+
 def judged_file(judgement: Judgement) -> FileReport:
-    return FileReport(document_of(judgement), str(judgement))
-
-
-def unreadable_file(file: str, error: FormatError) -> FileReport:
-    document = {"verdict": UNREADABLE, "subject": file, "inconclusive_reason": str(error), "seconds": 0}
-    return FileReport(document, f"UNREADABLE: {error}")
+    return FileReport(judgement.conclusion, document_of(judgement), str(judgement))
 
 
 def unfinished_file(file: str, reason: str) -> FileReport:
-    document = {"verdict": "inconclusive", "subject": file, "inconclusive_reason": reason, "seconds": 0}
-    return FileReport(document, f"INCONCLUSIVE: {file}: {reason}")
+    conclusion = Conclusion(f"the operations of {file} pass the check", "accept", (reason,))
+    document = {**conclusion.to_dict(), "subject": file, "inconclusive_reason": reason, "seconds": 0}
+    return FileReport(conclusion, document, f"INCONCLUSIVE: {file}: {reason}")
 
 
-def worst_verdict(reports: Sequence[FileReport]) -> str:
-    return min((report.verdict for report in reports), key=WORST_FIRST.index)
+def unreadable_file(file: str, error: FormatError) -> FileReport:
+    conclusion, document, _ = unfinished_file(file, str(error))
+    return FileReport(conclusion, document | {"verdict": UNREADABLE}, f"UNREADABLE: {error}")
 
 
 def progress_line(reports: Sequence[FileReport], total: int) -> str:
-    accepted = sum(report.verdict == "accept" for report in reports)
+    accepted = sum(report.conclusion.is_positive for report in reports)
     return f"{len(reports)} of {total} histories judged, {accepted} accepted"
 
 
 def summary_line(reports: Sequence[FileReport]) -> str:
-    counts = Counter(report.verdict for report in reports)
+    counts = Counter(report.label for report in reports)
     listed = ", ".join(
         f"{counts[verdict]} {PARTICIPLES.get(verdict, verdict)}" for verdict in WORST_FIRST if verdict in counts
     )
@@ -76,10 +105,10 @@ def junit_report(reports: Sequence[FileReport]) -> str:
         JunitCase(
             group="history",
             name=report.document["subject"],
-            outcome={"accept": "", "reject": "failure"}.get(report.verdict, "error"),
+            outcome=junit_outcome(report.conclusion),
             message=report.headline,
             text=report.text,
-            verdict=report.verdict,
+            verdict=report.label,
             seconds=report.document["seconds"],
             has_gaps=report.has_gaps,
         )

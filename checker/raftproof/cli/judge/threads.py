@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.exits import exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.output import print_text
@@ -242,4 +242,4 @@ def print_log(lines: Iterable[str], json: str | None) -> None:
 
 def finish(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None, verbose: bool) -> int:
     f.print_reports(report, save, json, junit, verbose)
-    return EXIT_CODES[report.judgement.verdict]
+    return exit_code(report.judgement.conclusion)

@@ -13,7 +13,6 @@ from raftproof.files import require_writable
 from raftproof.judgement import JudgeInterrupt
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.formats import FORMATS
-from raftproof.oracle.trace.guards import allowed_guards
 
 FILE = typer.Argument(metavar="FILE", help='The trace file, optionally gzipped; "-" reads stdin.')
 FORMAT = JUDGING.option(
@@ -47,13 +46,14 @@ def trace(
 
     A server can also break a rule of the specification without violating a safety property. The report lists such steps
     as deviations. A deviation is marked "unsafe" if Raft's safety proof relies on the broken rule. Traces in the etcd
-    format are judged more strictly: they are rejected at the first deviation.
+    format are judged more strictly: they are rejected at the first deviation. If such a trace is correct only under a
+    guess about the application, the report says how to accept that guess with --allow.
 
     Exit codes:
       0  accept
       1  reject
       2  invalid options, or an unreadable file
-      3  inconclusive: Ctrl-C, or the trace contains too little data
+      3  inconclusive: Ctrl-C, too little data, or an acceptance that would rest on a guess
       5  deviates: some steps are not in the specification, but no property is violated
 
     Examples:
@@ -62,12 +62,11 @@ def trace(
       raftproof judge trace huge.ndjson.gz
     """
     require_writable(json)
-    allowed = allowed_guards(allow or ())
     trace_format = o.one_of("format", format, FORMATS) if format is not None else None
     chosen_network = parse_network(network) if network else None
     try:
         with counter_on_stderr("judge trace", "events") as progress:
-            judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allowed, strict=strict)
+            judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allow or (), strict=strict)
     except JudgeInterrupt as interrupt:
         judgement = interrupt.judgement
     return print_judgement(judgement, NOT_COVERED, json, verbose)

@@ -20,7 +20,7 @@ jepsen.log.
 import json
 import re
 from collections import deque
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from fractions import Fraction
@@ -39,6 +39,7 @@ from raftproof.history.values import (
     text_of,
     to_hashable,
 )
+from raftproof.judgement import Doubt
 from raftproof.lines import Lines
 from raftproof.wording import counted, listed_briefly
 
@@ -56,6 +57,15 @@ DAMAGED_TEXT_LINE = re.compile(
         "|".join(["read", "get", "cas", "txn", "dequeue", "drain", *SILENT])
     )
 )
+EVENT_LIKE_LINE = re.compile(
+    r"""(?:.*?\ jepsen\.[\w.-]+:?\ (?:-\ )?|\s*)\d+\s+(?::\w|(?:invoke|ok|fail|info)\s)  # a process and a type
+    | (?:\[|\#[\w.]+)?\{.*\btype"?[\s:"]+(?:invoke|ok|fail|info)\b  # an event in EDN or JSON
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+"""Matches the start of a line that may be an event in another notation. The operations that Jepsen quotes in its
+analysis at the end of a log are indented, so they do not match."""
+
 PORCUPINE_LINE = re.compile(
     r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
 )
@@ -174,7 +184,7 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
     def items() -> Iterator[Located]:
         is_history = False
-        skipped = 0
+        skipped: dict[int, bool] = {}
         for line in filter(str.strip, lines):
             found = TEXT_LINE.fullmatch(line.lstrip())
             is_history |= bool(found)
@@ -182,7 +192,8 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(f"expected a process, a type, a function and a value, not {quoted(line)}")
             if not found or found[1].startswith(":"):
                 history.other_lines += 1
-                skipped += not found
+                if not found:
+                    skipped[lines.number] = bool(EVENT_LIKE_LINE.match(line))
                 continue
             try:
                 columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
@@ -195,10 +206,20 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             yield Located(lines.number, event)
         if not is_history:
             raise lines.error(NO_OPERATIONS, 0)
-        if skipped:
-            history.gaps.append(f"{counted(skipped, 'line without an event was', 'lines without events were')} skipped")
+        note_skipped_lines(history, skipped)
 
     return events_of(lines, history, items())
+
+
+def note_skipped_lines(history: ClientHistory, looks_like_event: Mapping[int, bool]) -> None:
+    """Record the skipped lines, which are given by their numbers. Only a line that may be an event is a doubt."""
+    suspects = [number for number, is_suspect in looks_like_event.items() if is_suspect]
+    if suspects:
+        subject = counted(len(suspects), "line that looks like an event", "lines that look like events")
+        text = f"{subject} could not be read, starting at line {suspects[0]}"
+        history.doubts.append(Doubt("skipped-lines", text, "if no client's event is among them"))
+    if messages := len(looks_like_event) - len(suspects):
+        history.gaps.append(f"{counted(messages, 'line without an event was', 'lines without events were')} skipped")
 
 
 def error_column(event: str) -> Hashable:
@@ -238,7 +259,7 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
 
 
 def client_events(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
-    """Yield the events of clients, and record the ignored fields and processes as gaps."""
+    """Yield the events of clients, and record the ignored fields and processes as doubts."""
     names: set[str | None] = set()
     for line, fields in indexed(lines, items):
         if event := edn_event(lines, history, line, fields):
@@ -247,9 +268,11 @@ def client_events(lines: Lines, history: ClientHistory, items: Iterable[Located]
             yield event
     if ignored := sorted(f":{name}" for name in names - FIELDS - ANNOTATIONS if name):
         subject = f"field {ignored[0]} was" if len(ignored) == 1 else f"fields {listed_briefly(ignored)} were"
-        history.gaps.append(f"the {subject} ignored")
+        advice = "if that cannot change the meaning of a response"
+        history.doubts.append(Doubt("unknown-fields", f"the {subject} ignored", advice))
     if others := sorted(name for name in history.other_processes if name.strip(':"') != "nemesis"):
-        history.gaps.append(f"the events of process {listed_briefly(others)} were ignored")
+        text = f"the events of process {listed_briefly(others)} were ignored"
+        history.doubts.append(Doubt("unknown-processes", text, "if they are not the operations of a client"))
 
 
 def rename_transactions(events: Sequence[ClientEvent]) -> None:

@@ -19,6 +19,7 @@ from raftproof.history.models.etcd.timelines import Timelines
 from raftproof.history.values import ResultAtRevision, to_hashable
 from raftproof.history.watch_streams import PreviousValue, RecordedWatch, WatchDelivery, WatchEvent
 from raftproof.history.watches.guarantees import ChangeLog, StoreChange, WatchViolation, last_delivery
+from raftproof.judgement import Doubt
 from raftproof.wording import counted
 
 EXPIRY = "lease expiry"
@@ -175,28 +176,38 @@ class WatchEvidence:
         return any(0 < end <= revision and watch.covers(key) for key, revision in reversed(self._last_writes.items()))
 
     def gaps(self, order: Iterable[ClientCall]) -> Iterator[str]:
-        """Yield what could not be checked, for the first line of an accept."""
+        """Yield what the report does not record, for the first line of an accept."""
         watches = self._history.watches
         if not any(watch.events for watch in watches):
             yield "no watch received an event"
         elif early := sum(map(self._ends_early, watches)):
             yield f"{counted(early, 'watch', 'watches')} ended before the last write of a watched key"
-        if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
-            yield f"{counted(unrecorded, 'watch event')} beyond the recorded revisions could not be matched with writes"
-        bookmarks = (batch.revision for watch in watches for batch in watch.batches if not batch.events)
-        if ahead := sum(revision >= self.recorded.stop for revision in bookmarks):
-            yield f"{counted(ahead, 'progress notification')} beyond the recorded revisions could not be checked"
         if unanchored := sum(not watch.start for watch in watches if watch.batches):
             yield f"the start of {counted(unanchored, 'watch', 'watches')} from revision 0 could not be checked"
+        if expired := sum(call.process == EXPIRY for call in order):
+            yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
+
+    def doubts(self) -> Iterator[Doubt]:
+        """Yield the responses that are correct only if the store did something that the report does not record."""
+        watches = self._history.watches
+        lacks_writes = "if the test ended without recording its last writes"
+        if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
+            text = (
+                f"{counted(unrecorded, 'watch event')} beyond the recorded revisions could not be matched with writes"
+            )
+            yield Doubt("unchecked-watches", text, lacks_writes)
+        bookmarks = (batch.revision for watch in watches for batch in watch.batches if not batch.events)
+        if ahead := sum(revision >= self.recorded.stop for revision in bookmarks):
+            text = f"{counted(ahead, 'progress notification')} beyond the recorded revisions could not be checked"
+            yield Doubt("unchecked-watches", text, lacks_writes)
         # etcd omits a previous value that is compacted, and it may compact without the request of a recorded client.
         compactions = (call for call in self._history.calls if call.operation.function == "compact")
         requested: Any = (call.operation.value for call in compactions if call.result != "future")
         compacted = max(requested, default=0)
         events = (event for watch in watches if watch.wants_previous for event in watch.events if not event.previous)
         if lacking := sum(event.revision > compacted for event in events if event.existed):
-            yield f"no recorded compaction explains {counted(lacking, 'missing previous value')}"
-        if expired := sum(call.process == EXPIRY for call in order):
-            yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
+            text = f"no recorded compaction explains {counted(lacking, 'missing previous value')}"
+            yield Doubt("unchecked-watches", text, "if the test compacts in other ways")
 
 
 def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[StoreChange]:

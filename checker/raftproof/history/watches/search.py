@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from raftproof.history.details import anomaly_violation, limit_text
+from raftproof.history.details import anomaly_violation, reached_limits
 from raftproof.history.events import ClientCall, Operation
 from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.anomaly import Anomaly
@@ -78,9 +78,11 @@ class WatchSearch:
     def _without_violation(self, found: SearchResult) -> HistoryJudgement:
         parts = (PartVerdict(HistoryPart((), tuple(self._blank.history.calls)), found),)
         if not found.linearizable:
-            return replace(self._blank, parts=parts, checked=0, inconclusive_reason=limit_text(parts, self._model))
+            return replace(self._blank, parts=parts, checked=0, open_conditions=reached_limits(parts, self._model))
         against = f"{self._blank.against}, and etcd's guarantees for {counted(len(self._watches), 'watch', 'watches')}"
-        return replace(self._blank, parts=parts, against=against, gaps=tuple(self._evidence.gaps(found.order)))
+        gaps = tuple(self._evidence.gaps(found.order))
+        doubts = (*self._blank.doubts, *self._evidence.doubts())
+        return replace(self._blank, parts=parts, against=against, gaps=gaps, doubts=doubts)
 
     def _certain_violation(self) -> WatchViolation | None:
         return check_watches(self._watches, self._evidence.certain_changes())
@@ -153,7 +155,7 @@ class WatchSearch:
 
     def _with_anomaly(self, anomaly: Anomaly, **texts: Any) -> HistoryJudgement:
         violation = replace(anomaly_violation(anomaly, LINEARIZABLE), **texts)
-        return replace(self._blank, checked=0, inconclusive_reason="", violation=violation, anomaly=anomaly)
+        return replace(self._blank, checked=0, open_conditions=(), violation=violation, anomaly=anomaly)
 
     def _as_call(self, delivery: WatchDelivery, number: int) -> ClientCall:
         watch, position = delivery.watch, delivery.batch.position

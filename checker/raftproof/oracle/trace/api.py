@@ -5,11 +5,11 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from raftproof.errors import FormatError, UsageError, unknown_name
-from raftproof.judgement import JudgeInterrupt, Judgement
+from raftproof.judgement import JudgeInterrupt, Judgement, allowed_doubts, open_doubts
 from raftproof.lines import Lines, open_lines
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.trace.etcd.validator import EtcdTraceValidator
+from raftproof.oracle.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
 from raftproof.oracle.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator, read_header
@@ -45,6 +45,7 @@ def judge_trace(
         progress: Called regularly with the number of events checked and the elapsed seconds.
         allow: Which deviations from the specification to tolerate. For example, "campaign-as-learner" lets a non-voter
             start an election. docs/reference/guards.md lists the names, and explains how to tolerate a whole group.
+            For the etcd format, `allow` instead names the guesses to accept, which docs/reference/traces.md lists.
         strict: Whether to reject the trace at its first deviation, unless `allow` tolerates that deviation. Traces in
             the etcd format are always checked strictly.
         observe: Called as `observe(validator, line)` after each line is checked. `validator` is the object that does
@@ -56,11 +57,11 @@ def judge_trace(
         - "accept": every step follows the specification, or is tolerated by `allow`.
         - "deviates": a step deviates from the specification, but no safety property is violated.
         - "reject": a safety property is violated, or a step deviates in a strict check (see `strict`).
-        - "inconclusive": the check could not be completed.
+        - "inconclusive": the check could not be completed, or the acceptance would rest on a guess.
 
     Raises:
         FormatError: The file cannot be read, or a line is invalid.
-        UsageError: The format, the network or a name in `allow` is unknown, or `allow` is used with the etcd format.
+        UsageError: The format, the network or a name in `allow` is unknown.
 
     Examples:
         A server forgets its term in a crash.
@@ -105,6 +106,8 @@ def judge_trace(
             why = f"interrupted at line {lines.number:,}"
     if not (violation or why or validator.checked):
         raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
+    doubts = () if violation else validator.doubts
+    conditions = (*filter(None, [why]), *open_doubts(doubts, allow))
     judgement = Judgement(
         subject=lines.name,
         checked=validator.checked,
@@ -112,11 +115,11 @@ def judge_trace(
         against=validator.against,
         assumptions=validator.assumptions,
         violation=violation,
-        inconclusive_reason=why,
+        open_conditions=conditions,
         details=validator.details,
         seconds=time.monotonic() - started,
         deviations=tuple(validator.deviations.values()),
-        gaps=() if violation or why else validator.gaps,
+        gaps=() if violation or conditions else (*validator.gaps, *allowed_doubts(doubts, allow)),
     )
     if is_interrupted:
         raise JudgeInterrupt(judgement)
@@ -128,6 +131,8 @@ def create_validator(
 ) -> Validator:
     if (format or detect_format(lines)) != "etcd":
         return TraceValidator(read_header(lines), network, allow=allow, strict=strict)
-    if allow:
-        raise UsageError("--allow cannot be used with traces in the etcd format")
+    for name in allow:
+        if name not in GUESS_NAMES:
+            expected = " or ".join(GUESS_NAMES)
+            raise UsageError(f"invalid --allow {name!r} for a trace in the etcd format: expected {expected}")
     return EtcdTraceValidator(network or Network.DUPLICATING)

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from raftproof.errors import FormatError
-from raftproof.judgement import Deviation, Violation
+from raftproof.judgement import Deviation, Doubt, Violation
 from raftproof.lines import Lines
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
@@ -36,6 +36,7 @@ from raftproof.oracle.trace.observed import ObservedStep
 from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
 from raftproof.oracle.trace.writes import DiskPromises, own_count
 from raftproof.saved_files import FileKind, parse_signature
+from raftproof.wording import counted
 
 __all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_id"]
 
@@ -67,6 +68,8 @@ class TraceValidator(SafetyValidator):
 
     unit = "steps"
     against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
+    doubts: tuple[Doubt, ...] = ()
+    """Always empty: this format reports the whole state, so the validator never has to guess."""
 
     def __init__(
         self,
@@ -100,7 +103,10 @@ class TraceValidator(SafetyValidator):
 
     @property
     def gaps(self) -> tuple[str, ...]:
-        return tuple(self._properties.find_gaps(set(self._actions.servers) - self._servers.keys()))
+        gaps = list(self._properties.find_gaps(set(self._actions.servers) - self._servers.keys()))
+        if beyond := self.queue_steps[False]:
+            gaps.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
+        return tuple(gaps)
 
     @property
     def step_deviations(self) -> Sequence[Deviation]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from raftproof.judgement import document_of
-from raftproof.junit import JunitCase, junit_xml
+from raftproof.junit import JunitCase, junit_outcome, junit_xml
 from raftproof.report.findings.content import FindingsReport, ShownReproduction
 from raftproof.report.findings.text import finding_lines
 from raftproof.wrapping import MAX_COLUMNS
@@ -48,7 +48,7 @@ def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any
 
 def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
     judgement = report.judgement
-    outcome = {"accept": "", "reject": "failure", "deviates": "failure"}.get(judgement.verdict, "error")
+    outcome = junit_outcome(judgement.conclusion)
     yield JunitCase("verdict", "verdict", outcome, judgement.headline, has_gaps=bool(judgement.gaps))
     for finding in report.findings:
         name = f"{finding.number}. {finding.main.title}"

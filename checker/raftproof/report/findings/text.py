@@ -28,6 +28,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     judgement = report.judgement
     columns = text_columns()
     blocks = [verdict_lines(judgement)]
+    blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
     if report.preface:
         blocks.append([report.preface[0], *row_lines(report.preface[1], columns)])
     blocks += [list(finding_lines(finding, columns)) for finding in report.findings]

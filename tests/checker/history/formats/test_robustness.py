@@ -96,7 +96,7 @@ def event(key: str, value: str, revision: int, **more: Any) -> dict[str, Any]:
         ([event("b", "2", 3), event("c", "3", 4)], "accept"),
         ([event("b", "2", 3, IsCreate=True), event("c", "3", 4)], "reject"),
         ([event("c", "3", 3)], "reject"),
-        ([event("d", "after the end of the test", 6)], "accept"),
+        ([event("d", "after the end of the test", 6)], "inconclusive"),
         ([event("c", "never written", 4)], "reject"),
         ([event("a", "4", 5, IsCreate=True)], "reject"),
         ([event("a", "4", 5, PrevValue={"Value": {"Value": "1"}, "ModRevision": 2})], "accept"),

@@ -105,9 +105,6 @@ def test_a_violation_shows_the_event_and_the_write(
     ("recorded", "gap"),
     [
         (watch(0, batch(4, 5)), "the start of 1 watch from revision 0"),
-        (watch(6, batch(6), altered(2, Revision=7)), "1 watch event beyond the recorded revisions"),
-        (watch(6, batch(6), progress(9), prefix="b"), "1 progress notification beyond the recorded revisions"),
-        (watch(6, altered(6, PrevValue=None)), "no recorded compaction explains 1 missing previous value"),
         (watch(2, batch(2, 3, 4, 5)), "1 watch ended before the last write"),
         (watch(2, batch(2), prefix="a", WithPrefix=False), "1 watch ended before the last write"),
         (watch(2), "no watch received an event"),
@@ -119,8 +116,24 @@ def test_the_first_line_names_what_was_not_checked(recorded: Json, gap: str, tmp
     assert gap in str(judgement).splitlines()[0]
 
 
-def test_a_weaker_consistency_says_that_it_ignores_watches(tmp_path: Path) -> None:
-    assert "watches were not checked" in judge(tmp_path, watch(2, batch(3)), consistency="sequential").gaps[-1]
+@pytest.mark.parametrize(
+    ("recorded", "consistency", "condition"),
+    [
+        (watch(6, batch(6), altered(2, Revision=7)), None, "1 watch event beyond the recorded revisions"),
+        (watch(6, batch(6), progress(9), prefix="b"), None, "1 progress notification beyond the recorded revisions"),
+        (watch(6, altered(6, PrevValue=None)), None, "no recorded compaction explains 1 missing previous value"),
+        (watch(2, batch(3)), "sequential", "the watches were not checked"),
+    ],
+)
+def test_an_unchecked_response_is_an_open_condition_unless_it_is_allowed(
+    recorded: Json, consistency: str | None, condition: str, tmp_path: Path
+) -> None:
+    judgement = judge(tmp_path, recorded, consistency=consistency)
+    assert judgement.verdict == "inconclusive"
+    assert judgement.inconclusive_reason.startswith(condition)
+    allowed = judge_history(judgement.subject, consistency=consistency, allow=["unchecked-watches"])
+    assert allowed.is_accepted
+    assert condition in allowed.headline
 
 
 def test_a_compaction_explains_a_missing_previous_value(tmp_path: Path) -> None:
@@ -133,7 +146,7 @@ def test_a_refused_compaction_does_not_explain_a_missing_previous_value(tmp_path
     refusal = {"ClientError": "mvcc: required revision is a future revision"}
     operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 9}}, refusal)]
     judgement = judge(tmp_path, watch(6, altered(6, PrevValue=None)), operations=operations)
-    assert "no recorded compaction explains 1 missing previous value" in judgement.gaps
+    assert "no recorded compaction explains 1 missing previous value" in judgement.inconclusive_reason
 
 
 def test_watches_must_agree_beyond_the_recorded_writes(tmp_path: Path) -> None:

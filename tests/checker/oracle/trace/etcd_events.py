@@ -1,6 +1,7 @@
 """Read and judge the events of etcd's raft as plain dictionaries, so that tests can change them."""
 
 import json
+from collections.abc import Collection
 from pathlib import Path
 
 from raftproof.judgement import Judgement
@@ -12,7 +13,7 @@ def parse_events(trace: bytes) -> list[Event]:
     return [json.loads(line)["event"] for line in trace.splitlines()]
 
 
-def judge_events(events: list[Event], directory: Path) -> Judgement:
+def judge_events(events: list[Event], directory: Path, allow: Collection[str] = ()) -> Judgement:
     file = directory / "events.ndjson"
     file.write_text("\n".join(json.dumps({"event": event}) for event in events))
-    return judge_trace(file)
+    return judge_trace(file, allow=allow)

@@ -51,7 +51,10 @@ def test_a_server_may_not_apply_a_change_that_others_cancel(tmp_path: Path) -> N
 def test_a_change_that_counts_as_rejected_may_not_be_applied_later(tmp_path: Path) -> None:
     events = load("09f-second-change-pending")[:75]
     events.insert(73, events[72] | {"name": "Ready"})  # the application receives the committed change
-    assert judge_events(events, tmp_path).gaps == ("the application is assumed to have rejected 1 unapplied change",)
+    guess = "the application is assumed to have rejected 1 unapplied change"
+    assert judge_events(events, tmp_path).inconclusive_reason.startswith(guess)
+    allowed = judge_events(events, tmp_path, allow=["rejected-changes"])
+    assert (allowed.verdict, allowed.gaps) == ("accept", (guess,))
     late = events[-1] | {"name": "ApplyConfChange", "msg": None, "prop": with_effect(events, 0)}
     assert broken_rule(judge_events([*events, late], tmp_path)) == "ChangeConfiguration"
 

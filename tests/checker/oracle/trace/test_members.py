@@ -273,7 +273,8 @@ def test_etcd_restarts_and_snapshots_after_the_initial_members_return(
     events.elect()
     events.change("AddLearner")
     events.install(index, ["1"])
-    judgement = judged(tmp_path, events.records, format="etcd")
+    # The crash hides the result of the second change, unless the server applies that change again.
+    judgement = judged(tmp_path, events.records, format="etcd", allow=[] if applies_again else ["rejected-changes"])
     assert judgement.is_accepted, str(judgement)
 
 

@@ -299,7 +299,7 @@ def test_an_unknown_rule_is_not_allowed(tmp_path: Path, capsys: pytest.CaptureFi
     assert "'Timeouts': did you mean 'Timeout'?\n" in capsys.readouterr().err
     etcd = ROOT / "tests/data/traces/cases/00-base.ndjson"
     assert main(["judge", "trace", str(etcd), "--format", "etcd", "--allow", "Timeout"]) == 2
-    assert "--allow cannot be used with traces in the etcd format" in capsys.readouterr().err
+    assert "invalid --allow 'Timeout' for a trace in the etcd format" in capsys.readouterr().err
 
 
 def test_a_change_while_one_is_in_flight(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from itertools import groupby
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.judgement import Deviation, Violation
+from raftproof.judgement import Deviation, Doubt, Violation
 from raftproof.lines import Lines
 from raftproof.model import Network
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
@@ -57,6 +57,12 @@ from raftproof.wording import counted
 
 STORAGE = "servers fsync their votes and entries before they acknowledge them"
 COMPLETE = "no events are missing from the trace, and server ids are never reused"
+BATCHES = "a membership change comes first among the entries that were appended with it"
+
+REJECTED_CHANGES = "rejected-changes"
+UNRECORDED_UPDATES = "unrecorded-updates"
+GUESS_NAMES = (REJECTED_CHANGES, UNRECORDED_UPDATES)
+"""The guesses that `--allow` can accept. Each describes a legal use of the library that looks exactly like a bug."""
 
 NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
 """Messages that leave only after the state that they confirm is durable (raft.go, send)."""
@@ -132,22 +138,29 @@ class EtcdTraceValidator:
     def assumptions(self) -> tuple[str, ...]:
         index = self._snapshots.initial.last
         same = f"all initial snapshots at index {index} are equal; logs show their entries with term {INITIAL_TERM}"
-        return (self._network.meaning, STORAGE, COMPLETE, *([same] if index else []))
+        batches = [BATCHES] if self._configurations.batch_ends else []
+        return (self._network.meaning, STORAGE, COMPLETE, *([same] if index else []), *batches)
 
     @property
     def gaps(self) -> tuple[str, ...]:
         initial_entries = self._snapshots.initial.last or self._configurations.bootstrap_length
         gaps = list(self._properties.find_gaps(self._configurations.first_voters - self._nodes.keys(), initial_entries))
-        if self._unrecorded_proposals:
-            entries = counted(self._unrecorded_proposals, "entry", "entries")
-            gaps.append(f"ConfChangeUpdateNode is assumed for {entries} without a recorded proposal")
-        if rejected := len(self._configurations.rejected):
-            gaps.append(f"the application is assumed to have rejected {counted(rejected, 'unapplied change')}")
-        if batches := len(self._configurations.batch_ends):
-            gaps.append(f"the position of the membership change is unknown in {counted(batches, 'batch', 'batches')}")
         if self._has_entries_beyond_term:
             gaps.append("the proof does not cover a restart with entries that are newer than the stored term")
         return tuple(gaps)
+
+    @property
+    def doubts(self) -> tuple[Doubt, ...]:
+        """The guesses without which this trace would be rejected."""
+        doubts = []
+        if self._unrecorded_proposals:
+            entries = counted(self._unrecorded_proposals, "entry", "entries")
+            text = f"ConfChangeUpdateNode is assumed for {entries} without a recorded proposal"
+            doubts.append(Doubt(UNRECORDED_UPDATES, text, "if your application proposes such updates"))
+        if rejected := len(self._configurations.rejected):
+            text = f"the application is assumed to have rejected {counted(rejected, 'unapplied change')}"
+            doubts.append(Doubt(REJECTED_CHANGES, text, "if it rejects changes by skipping ApplyConfChange"))
+        return tuple(doubts)
 
     def _judge(self, event: EtcdEvent, node: EtcdServer | None) -> None:
         if event.name == INIT_STATE:
