@@ -15,6 +15,7 @@ from raftproof.history.models.etcd import Changes, Etcd
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.torture.requests import result_of, written_keys
 from raftproof.torture.workload import CompletedOperation, HistoryRecorder
+from raftproof.verdict import Conclusion
 
 POLL_INTERVAL_S = 0.05
 
@@ -33,6 +34,13 @@ class TortureViolation(NamedTuple):
     text: str
     is_inconclusive: bool = False
     """The check could neither confirm nor exclude a violation."""
+
+
+def conclusion_of(claim: str, violations: Sequence[TortureViolation]) -> Conclusion:
+    """Return the conclusion of a test in which each check that could not decide is an open condition."""
+    undecided = [violation for violation in violations if violation.is_inconclusive]
+    conditions = [f"the {check!r} check could not decide: {text.splitlines()[0]}" for check, text, _ in undecided]
+    return Conclusion(claim, "violated" if len(undecided) < len(violations) else "not violated", tuple(conditions))
 
 
 class FailedCheckError(Exception):
@@ -76,7 +84,7 @@ def judge_files(directory: Path, changes: Changes | None = None) -> Iterator[Tor
         yield TortureViolation("trace", f"contradictory trace: {error}")
     else:
         if not trace.is_accepted:
-            yield TortureViolation("trace", str(trace), trace.verdict == "inconclusive")
+            yield TortureViolation("trace", str(trace), trace.conclusion.outcome == "accept")
     file = directory / HISTORY_FILE
     lines = file.read_bytes().splitlines()
     if len(lines) <= 1:  # only the header

@@ -27,6 +27,7 @@ from raftproof.torture.checks import (
     TRACE_FILE,
     TortureViolation,
     changes_of,
+    conclusion_of,
     judge_files,
     poll_until_gone,
     store_violations,
@@ -46,7 +47,7 @@ from raftproof.torture.simulated.operators import SPARES
 from raftproof.torture.simulated.server import NAMES, logging_to
 from raftproof.torture.trace_merge import count_events, merge_traces
 from raftproof.torture.workload import HistoryRecorder, WorkloadClient
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion
 
 T = TypeVar("T")
 
@@ -121,7 +122,7 @@ class TorturePlan:
 
 
 @dataclass(frozen=True)
-class TortureRun:
+class TortureRun(BaseResult):
     """The result of a run."""
 
     seed: int
@@ -145,18 +146,11 @@ class TortureRun:
     seconds: float = 0.0
 
     @property
-    def verdict(self) -> Verdict:
-        if any(not violation.is_inconclusive for violation in self.violations):
-            return "violated"
-        return "inconclusive" if self.violations else "not violated"
-
-
-def verdict_of_runs(runs: Sequence[TortureRun]) -> Verdict:
-    """Return the common verdict of all runs; "inconclusive" if there are none."""
-    verdicts = {run.verdict for run in runs}
-    if "violated" in verdicts:
-        return "violated"
-    return "not violated" if verdicts == {"not violated"} else "inconclusive"
+    def conclusion(self) -> Conclusion:
+        conclusion = conclusion_of(f"the run with seed {self.seed} passes all checks", self.violations)
+        if self.violations or self.successes.total():
+            return conclusion
+        return conclusion.with_open("no request succeeded, so the run shows nothing")
 
 
 def torture(plan: TorturePlan, directory: Path, max_violations: int | None = None) -> TortureRun:

@@ -55,7 +55,8 @@ def simulated_runs(plans: Iterator[TorturePlan], keep: Path | None, tasks: Tasks
             # A violation ends the series. Ctrl-C only skips the shrinking, so that the violation is still reported.
             with suppress(KeyboardInterrupt):
                 repeated = run_in_new_directory(plan, keep)
-                run = repeated if repeated.violations else run  # a violation counts even if it does not recur
+                # A violation counts even if it does not recur, or if the repeated run is only inconclusive.
+                run = repeated if repeated.verdict in ("violated", run.verdict) else run
         yield run
 
 

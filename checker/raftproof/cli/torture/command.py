@@ -12,7 +12,7 @@ import typer
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.cli import options as o
-from raftproof.cli.exits import EXIT_CODES, SUCCESS
+from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
@@ -82,7 +82,7 @@ def torture(
       0  no violation was found, which is not a proof
       1  violated: the report shows a command that reproduces the run
       2  invalid options
-      3  inconclusive: a check could not decide, or Ctrl-C
+      3  inconclusive: a check could not decide, no request succeeded, or Ctrl-C
 
     Examples:
       raftproof torture --simulated --runs 3
@@ -120,7 +120,7 @@ def torture(
         series = collect_runs(plan, run_series(plan, runs, seconds, keep, tasks))
     write_document("torture", torture_document(series), json)
     print_text(torture_text(series, verbose), json)
-    return EXIT_CODES[series.verdict]
+    return exit_code(series.conclusion)
 
 
 def collect_runs(plan: "TorturePlan", runs: Iterable["TortureRun"]) -> "TortureSeries":

@@ -3,7 +3,8 @@
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 
 from raftproof.history.gaps import success_gaps
 from raftproof.judgement import with_gaps
@@ -11,9 +12,9 @@ from raftproof.raft.rules import variant_text
 from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.torture.lasting_cuts import cut_text, leaves_connected_majority
 from raftproof.torture.mutants import MUTANTS
-from raftproof.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun, verdict_of_runs
+from raftproof.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun
 from raftproof.torture.simulated.server import NAMES
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion, Verdict
 from raftproof.wording import counted, listed, sentence, span
 from raftproof.wrapping import keep_verdict_on_screen, wrapped, wrapped_list
 
@@ -60,7 +61,8 @@ MAX_DETAIL_LINES = 30
 """Lines of a violation that are shown after its first; the commands below it show the rest."""
 
 
-class TortureSeries(NamedTuple):
+@dataclass(frozen=True)
+class TortureSeries(BaseResult):
     """The finished runs of a series that began with `plan`."""
 
     plan: TorturePlan
@@ -69,9 +71,17 @@ class TortureSeries(NamedTuple):
     is_interrupted: bool = False
 
     @property
-    def verdict(self) -> Verdict:
-        verdict = verdict_of_runs(self.runs)
-        return "inconclusive" if self.is_interrupted and verdict != "violated" else verdict
+    def conclusion(self) -> Conclusion:
+        outcome: Verdict = "violated" if any(run.verdict == "violated" for run in self.runs) else "not violated"
+        conditions = [f"seed {run.seed}: {text}" for run in self.runs for text in run.conclusion.open_conditions]
+        if self.is_interrupted:
+            conditions.append("the test was interrupted")
+        if not self.runs:
+            conditions.append("no run has finished")
+        passed = sum(run.conclusion.is_positive for run in self.runs)
+        partial_claim = f"{counted(passed, 'run')} passed all checks" if passed else ""
+        claim = f"the requested runs pass all checks ({cluster_text(self.plan)})"
+        return Conclusion(claim, outcome, tuple(conditions), partial_claim)
 
 
 def mutant_list() -> str:
@@ -111,9 +121,10 @@ def cut_summary(plan: TorturePlan, runs: Sequence[TortureRun]) -> str:
     return f"{summary}; this was not required, because no majority is fully connected"
 
 
-def find_gaps(plan: TorturePlan, runs: Sequence[TortureRun]) -> Iterator[str]:
+def find_gaps(series: TortureSeries) -> Iterator[str]:
     """Yield what a series without a violation does not cover."""
-    if verdict_of_runs(runs) != "not violated":
+    plan, runs = series.plan, series.runs
+    if not series.conclusion.is_positive:
         return
     yield from success_gaps(totals(runs)["operations"], sum((run.successes for run in runs), Counter()))
     if not plan.cut and not any(run.faults for run in runs):
@@ -149,7 +160,8 @@ def verdict_line(series: TortureSeries) -> str:
     if series.is_interrupted:
         progress = f"after {count} without a violation" if runs else "before the first run had finished"
         return f"INCONCLUSIVE: interrupted {progress}; {cluster_text(plan)} {took}"
-    return f"{series.verdict.upper()}: {cluster_text(plan)}, {with_gaps(count, list(find_gaps(plan, runs)))} {took}"
+    caveats = series.conclusion.open_conditions[:1] or list(find_gaps(series))
+    return f"{series.verdict.upper()}: {cluster_text(plan)}, {with_gaps(count, caveats)} {took}"
 
 
 def summary_lines(series: TortureSeries) -> Iterator[str]:
@@ -206,10 +218,10 @@ def violation_lines(run: TortureRun) -> Iterator[str]:
 def torture_document(series: TortureSeries) -> dict[str, Any]:
     plan, runs = series.plan, series.runs
     return {
-        "verdict": series.verdict,
+        **series.conclusion.to_dict(),
         "interrupted": series.is_interrupted,
         "what": cluster_text(plan),
-        "gaps": list(find_gaps(plan, runs)),
+        "gaps": list(find_gaps(series)),
         "seconds": round(series.seconds, 1),
         **totals(runs),
         **({"cut": cut_summary(plan, runs)} if plan.cut else {}),
@@ -221,7 +233,7 @@ def torture_document(series: TortureSeries) -> dict[str, Any]:
 def run_document(run: TortureRun) -> dict[str, Any]:
     return {
         "seed": run.seed,
-        "verdict": run.verdict,
+        **run.conclusion.to_dict(),
         "seconds": round(run.seconds, 2),
         "repeat": shlex.join(run.repeat),
         "directory": str(run.directory) if run.violations and run.directory.exists() else None,

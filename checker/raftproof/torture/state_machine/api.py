@@ -15,7 +15,7 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node import ConfigurationError, StateMachineError
 from raftproof.errors import UsageError
 from raftproof.judgement import with_gaps
-from raftproof.torture.checks import TortureViolation
+from raftproof.torture.checks import TortureViolation, conclusion_of
 from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.server import logging_to
 from raftproof.torture.state_machine.cluster import MachineCluster
@@ -24,7 +24,7 @@ from raftproof.torture.state_machine.replica_checker import ReplicaChecker, desc
 from raftproof.torture.state_machine.shrinking import CommandShrinker, Simplify
 from raftproof.torture.state_machine.state_hash import check_state_hash
 from raftproof.torture.state_machine.subprocess_replay import OtherProcess, pickled
-from raftproof.verdict import Verdict
+from raftproof.verdict import BaseResult, Conclusion
 from raftproof.wording import counted, listed_briefly
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ SHOWN_COMMANDS = 20
 
 
 @dataclass(frozen=True)
-class MachineResult:
+class MachineResult(BaseResult):
     """The result of `torture_machine`. Print it to get a readable report.
 
     Attributes:
@@ -56,16 +56,18 @@ class MachineResult:
     gaps: tuple[str, ...] = ()
 
     @property
-    def verdict(self) -> Verdict:
-        """The verdict: "violated" or "not violated". It is "inconclusive" if one of the checks could not be run."""
-        if self.violation is None:
-            return "not violated"
-        return "inconclusive" if self.violation.is_inconclusive else "violated"
+    def conclusion(self) -> Conclusion:
+        """The claim and its evidence. A condition is open if a check could not be run, or no command was applied."""
+        conclusion = conclusion_of("all copies of the machine agree", [self.violation] if self.violation else [])
+        if self.violation or self.counts["commands"]:
+            return conclusion
+        return conclusion.with_open("no command was applied")
 
     def __str__(self) -> str:
         statistics = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
         if self.violation is None:
-            return with_gaps(f"NOT VIOLATED: all copies of the machine agree in {statistics}", self.gaps)
+            summary = f"{self.verdict.upper()}: {self.conclusion.claim} in {statistics}"
+            return with_gaps(summary, [*self.conclusion.open_conditions, *self.gaps])
         numbered = list(enumerate(self.commands, 1))[-SHOWN_COMMANDS:]
         omission = "the last of " if len(self.commands) > SHOWN_COMMANDS else ""
         return "\n".join(
