@@ -14,6 +14,7 @@ Every run of pytest imports this module, so it imports the judges only when a te
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import pytest
@@ -40,7 +41,9 @@ class Judge:
     """The `judge` fixture, which checks a history, a trace or a Raft library from within a pytest test.
 
     The test fails with a report if the judge rejects the input, finds a deviation from the specification, or is given
-    an invalid file. An inconclusive verdict also fails the test, unless you pass `allow_inconclusive=True`.
+    an invalid file. An inconclusive verdict also fails the test, unless you pass `allow_inconclusive=True`. That
+    argument tolerates only open conditions: the test still fails if the judge has seen a deviation that you did not
+    allow, or a violation that it could not confirm.
     """
 
     def history(
@@ -158,8 +161,10 @@ def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
         judgement = judge()
     except RaftproofError as error:
         pytest.fail(str(error), pytrace=False)
-    passing = ("accept", "inconclusive") if allow_inconclusive else ("accept",)
-    if judgement.verdict not in passing:
+    conclusion = judgement.conclusion
+    if allow_inconclusive and not judgement.has_unconfirmed_violation:
+        conclusion = replace(conclusion, open_conditions=())
+    if not conclusion.is_positive:
         pytest.fail(str(judgement), pytrace=False)
     if judgement.gaps or not judgement.is_accepted:
         unreported_gaps.append(str(judgement).partition("\n")[0])
@@ -204,7 +209,7 @@ def torture_machine_fixture() -> Callable[..., MachineResult]:
         from raftproof.torture.state_machine import torture_machine
 
         result = torture_machine(*arguments, **options)
-        if result.verdict != "not violated":
+        if not result.conclusion.is_positive:
             pytest.fail(str(result), pytrace=False)
         if result.gaps:
             unreported_gaps.append(str(result))
