@@ -11,6 +11,7 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
 from raftproof.oracle.trace.formats import FORMATS, FormatName, detect_format
+from raftproof.oracle.trace.guards import allowed_guards
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator, read_header
 from raftproof.saved_files import FileKind, explain_wrong_kind
@@ -84,6 +85,8 @@ def judge_trace(
     if format is not None and format not in FORMATS:
         raise unknown_name("format", format, FORMATS)
     network = network_named(network)
+    allow = [allow] if isinstance(allow, str) else allow
+    allowed_guards([name for name in allow if name not in GUESS_NAMES])  # report a typo before opening the file
     started = time.monotonic()
     violation = None
     why = ""
