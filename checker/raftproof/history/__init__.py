@@ -13,10 +13,12 @@ Start at `judge`. A file goes through these modules:
 from raftproof.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
 from raftproof.history.judge import judge_history
 from raftproof.history.models.base import KeyValue, Model, Register
+from raftproof.history.models.unknown_start import ARBITRARY
 from raftproof.history.refusals import Refusal
 from raftproof.history.result import HistoryJudgement
 
 __all__ = [
+    "ARBITRARY",
     "UNKNOWN",
     "ClientCall",
     "ClientEvent",

@@ -138,7 +138,7 @@ def initial_value_advice(
             )
         for_one_part = (
             f"this key would be linearizable with the initial value {text(value)}, but not all others: if keys began "
-            "with different values, add a write of each at the beginning of the history"
+            "with different values, use --initial unknown"
         )
     return for_one_part
 

@@ -3,7 +3,7 @@
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any
 
-from raftproof.history.events import ClientHistory
+from raftproof.history.events import UNKNOWN, ClientHistory
 from raftproof.history.models.base import FINAL_READS, KeySpan, Model
 from raftproof.history.values import distinct
 from raftproof.wording import counted, listed_briefly
@@ -77,5 +77,6 @@ def unread_writes(history: ClientHistory, model: Model) -> Iterator[str]:
         yield f"{counted(unread_keys, 'written key was', 'written keys were')} never read"
     if unread > (0 if FINAL_READS in model.consistencies else MAX_UNREAD_SHARE * total):
         yield f"{counted(unread, 'acknowledged write was', 'acknowledged writes were')} not checked by a later read"
-    if all(model.is_read(call.operation, call.result) for call in history.calls):
+    # A read whose result reveals an unknown initial value changes the model's state, but it is no write.
+    if all(any(model.is_read(call.operation, result) for result in (call.result, UNKNOWN)) for call in history.calls):
         yield "nothing was written"

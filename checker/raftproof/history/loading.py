@@ -35,6 +35,7 @@ from raftproof.history.formats.folders import find_runs, history_file, unread_fi
 from raftproof.history.formats.jepsen import quoted
 from raftproof.history.formats.json_lines import READS
 from raftproof.history.models.base import Model, SingleValueModel
+from raftproof.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
 from raftproof.history.refusals import Refusal, refusal_of
 from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 from raftproof.lines import open_lines
@@ -69,7 +70,13 @@ def load(
     history = loaded.history
     if not (history.events or history.other_processes or history.other_lines):
         raise FormatError(history.name, 0, NO_OPERATIONS)
-    if initial is not UNKNOWN:
+    if initial is ARBITRARY or (type(initial) is ValueText and initial == ARBITRARY.value):
+        history.initial = UNKNOWN  # the argument overrides the file's header
+        try:
+            loaded = loaded._replace(model=with_unknown_start(loaded.model))
+        except ValueError as error:
+            raise FormatError(history.name, 0, f"invalid --initial {ARBITRARY.value}: {error}") from error
+    elif initial is not UNKNOWN:
         try:
             history.initial = loaded.format.value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
         except ValueError as error:
@@ -212,6 +219,8 @@ def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str
     If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
     """
     written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
+    if isinstance(model, UnknownStart):
+        written.update(COLLECTIONS)
     for call in (*history.calls, *history.failed):
         if call.operation.function not in model.functions:
             yield call.line, f"it does not support the operation {call.operation.function!r}"

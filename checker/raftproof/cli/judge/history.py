@@ -59,7 +59,9 @@ CONSISTENCY = STORE.option(
     "supports]",
 )
 INITIAL = STORE.option(
-    "VALUE", "The initial value of the store, or of every key. Use the same notation as for values in the history file."
+    "VALUE",
+    "The initial value of the store, or of every key. Use the same notation as for values in the history file, or "
+    "`unknown` if each key began with some value that was not recorded.",
 )
 CONFIGURATIONS = o.LIMITS.option(
     "N",

@@ -192,9 +192,8 @@ class WatchEvidence:
         watches = self._history.watches
         lacks_writes = "if the test ended without recording its last writes"
         if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
-            text = (
-                f"{counted(unrecorded, 'watch event')} beyond the recorded revisions could not be matched with writes"
-            )
+            subject = counted(unrecorded, "watch event")
+            text = f"{subject} beyond the recorded revisions could not be matched with writes"
             yield Doubt("unchecked-watches", text, lacks_writes)
         bookmarks = (batch.revision for watch in watches for batch in watch.batches if not batch.events)
         if ahead := sum(revision >= self.recorded.stop for revision in bookmarks):
