@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from raftproof.engine import Counterexample
+from raftproof.model.properties import RAISED
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
 from raftproof.wording import counted
 from raftproof.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
@@ -19,7 +20,7 @@ def counterexample_text(found: Counterexample, narration: Narration, details: bo
         found: The counterexample.
         narration: Its narration.
         details: Show the exact input and the changed fields of every step. By default, steps that have a sentence
-            show them only if they have a fault: eight sentences read faster than eight lists of fields.
+            show them only if they are at fault: eight sentences read faster than eight lists of fields.
     """
     return violation_text(found.violated, narration, details, is_lasso=found.loop_start is not None)
 
@@ -71,7 +72,7 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
             yield from _input_and_changes(prefix, sentence, step)
         else:
             yield from wrapped(sentence, prefix)
-            if details or step.notes:
+            if details or _is_at_fault(number, narration):
                 if not step.text.startswith(step.input):
                     yield from wrapped(f"because it {step.input}", DETAIL_INDENT, DETAIL_INDENT + "  ")
                 yield from wrapped_list(step.changes, ";", DETAIL_INDENT)
@@ -80,6 +81,18 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
         is_last = number == len(narration.steps)
         for note in step.notes[1:] if is_last else step.notes:  # the violation itself is explained below the steps
             yield from wrapped(_note_text(note, narration), f"{DETAIL_INDENT}✗ ")
+
+
+def _is_at_fault(number: int, narration: Narration) -> bool:
+    """Return whether the exact input and the changed fields of a step help to find the bug.
+
+    After a forbidden step, a property usually breaks in a step that is correct in itself. The fields of that later step
+    would only push the forbidden one off the screen.
+    """
+    notes = narration.steps[number - 1].notes
+    if narration.cause is None or any(note.property == RAISED for note in notes):
+        return bool(notes)
+    return number == narration.cause.step
 
 
 def _input_and_changes(prefix: str, sentence: str, step: NarratedStep) -> list[str]:

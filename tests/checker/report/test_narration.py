@@ -49,10 +49,12 @@ def test_every_form_names_the_lost_entry_and_the_cause() -> None:
     assert document["events"][6]["sentence"] == "s2 votes for s1 in term 2"
 
 
-def test_details_are_shown_for_faulty_steps_and_on_request_for_all() -> None:
+def test_details_are_shown_for_the_forbidden_step_and_on_request_for_all() -> None:
     found = lost_entry()
     narration = narrated(found, BOUNDS, WRONG_VOTE)
-    assert counterexample_text(found, narration).count("receives") == 2
+    text = counterexample_text(found, narration)
+    assert text.count("receives") == 1
+    assert "Raft forbids this\n  8. s1 becomes leader of term 2 after a vote from s2\n\nAt the end" in text
     assert counterexample_text(found, narration, details=True).count("receives") == 6
 
 
