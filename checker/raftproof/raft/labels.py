@@ -148,6 +148,8 @@ class RaftLabels:
         if isinstance(input, core.HeartbeatTimeout) and input.snapshots_under_way:
             receivers = " and ".join(map(self.process, input.snapshots_under_way))
             return f"{INPUT_TEXTS[core.HeartbeatTimeout]} while it sends a snapshot to {receivers}"
+        if isinstance(input, Crash) and type(input) is not Crash:  # a user-defined kind of crash describes itself
+            return str(input)
         if isinstance(input, Crash):
             lost = f", without {counted(input.lost_entries, 'entry', 'entries')} that it has not written yet"
             saved = f", with the saved commit index {input.commit_index}"

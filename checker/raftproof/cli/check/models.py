@@ -16,8 +16,7 @@ from raftproof.model.files import MODULE, ModelFile
 from raftproof.raft.coverage.source import new_measurement, reports_of_functions
 from raftproof.report import result_document
 from raftproof.report.document import counterexample_document
-from raftproof.report.labels import labels_for
-from raftproof.report.narration.narrator import Narrator
+from raftproof.report.narration.raft import narrator_for
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.system_explorer import Explorer, first_steps_of
@@ -91,7 +90,7 @@ def explorer_command(model: ModelFile, found: Counterexample) -> str:
 
 def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None, verbose: bool) -> ResultReport:
     """Return the report of a result, and save the pictures of its counterexample in the directory."""
-    narrator = Narrator(model.properties, labels_for(model.system))
+    narrator = narrator_for(model.system, model.properties)
     document: dict[str, Any] = result_document(result, narrator.labels) | {"model": str(model.path)}
     lines = result_rows(result, ", ".join((f"as defined in {model.path}", *model.settings)), (), verbose)
     covered = coverage_in(model, result.arcs) if isinstance(result, Result) and result.arcs else None

@@ -22,6 +22,7 @@ from raftproof.files import require_writable, write_file
 from raftproof.model.files import blaming, is_model_file, load_model
 from raftproof.raft import Bounds
 from raftproof.raft.rules import variant_name
+from raftproof.report.narration.raft import narrator_for
 from raftproof.report.web.page import html
 from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.server import serve
@@ -102,7 +103,8 @@ def explorer(
         if is_model:
             model = load_model(str(file), settings or ())
             running.enter_context(blaming(model))
-            shown = cluster_page(Explorer(model.system, model.properties), at, is_live)
+            narrator = narrator_for(model.system, model.properties)
+            shown = cluster_page(Explorer(model.system, model.properties, narrator), at, is_live)
         elif adapter is not None:
             process = running.enter_context(closing(AdapterProcess(adapter)))
             shown = library_page(process, file or bounds, at, is_live, named)

@@ -18,16 +18,18 @@ from raftproof.engine import Counterexample, GlobalState
 from raftproof.engine.monitor import ARGUMENTS
 from raftproof.errors import ModelError
 from raftproof.flexible_quorums import flexible_quorums
-from raftproof.model import Property, Step, always_step
+from raftproof.model import Property, Step, System, always_step
 from raftproof.oracle.actions import GuardViolation
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
+from raftproof.raft.labels import PER_SERVER_FIELDS
 from raftproof.raft.process import Crash, ExtraRequest, ModelNode, NondeterministicChoice, RaftProcess, core_input
 from raftproof.raft.properties.changed_rules import ChangedRules
 from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES, lifting_text
 from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
-from raftproof.raft.system import HistoryVariables
+from raftproof.raft.system import BoundsConstraint, HistoryVariables
+from raftproof.report.labels import labels_for
 from raftproof.report.narration.behaviour import Behaviour, ExecutedEvent, SentEnvelope
 from raftproof.report.narration.evidence import EVIDENCE, FaultContext
 from raftproof.report.narration.narrator import Narrator, note_if_false
@@ -154,6 +156,9 @@ class RaftNarrator(Narrator):
         forbidden = next((note for note in told.notes if note.property == NAME), None)
         if forbidden and isinstance(violation := self._refinement.violation(node, input, step), GuardViolation):
             forbidden.text = f"{requirement_text(violation.action, violation.guard)}."
+        # Every new leader initializes these fields in the same way, so they matter only if Raft forbids the step.
+        if not forbidden and told.state.role == core.Role.LEADER.value != node.server.role.value:
+            told.changes = [change for change in told.changes if change.partition(":")[0] not in PER_SERVER_FIELDS]
         if isinstance(input, Crash):
             told.kind = "crash"
         elif node.crash_after is not None:
@@ -218,6 +223,14 @@ def values_of(shown: ShownState) -> dict[str, Any]:
 def shown_entry(entry: core.Entry) -> ShownEntry:
     command = LABELS.entry_content(entry)
     return ShownEntry(entry.term, command.replace(", ", ","))
+
+
+def narrator_for(system: System, properties: Sequence[Property]) -> Narrator:
+    """Return the narrator for the system in a model file. If `raft_system` built it, the story is told as Raft's."""
+    process = system.processes[0]
+    if isinstance(process, RaftProcess) and isinstance(system.constraint, BoundsConstraint):
+        return RaftNarrator(process.bounds, properties=properties)
+    return Narrator(properties, labels_for(system))
 
 
 def narrator_without_bounds(servers: int, ghost: bool = False) -> RaftNarrator:
