@@ -264,7 +264,7 @@ def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
     ran = {method_of(result.part) for result in suite.results if result.exploration or result.runs}
     for method in plan.methods:
         if method not in (*ran, "self-check"):
-            yield f"--only {method} tested nothing, because the adapter does not support it; leave out that option"
+            yield f"--only {method} tested nothing, because none of its tests suits this adapter and cluster size"
 
 
 def method_of(part: SuitePart) -> Method | None:
