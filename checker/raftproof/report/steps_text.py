@@ -37,7 +37,7 @@ def violation_text(violated: str, narration: Narration, details: bool = False, i
     lines += step_lines(narration, details)
     servers = list(_server_lines(narration))
     if servers:
-        lines += ["", f"At the end ({LOG_LEGEND}):", *servers, ""]
+        lines += ["", f"At the end ({LOG_LEGEND}):", *servers]
     if narration.steps and not is_lasso and narration.explanation:
         lines += wrapped(narration.explanation, f"Step {length}: ")
     else:
