@@ -1,12 +1,15 @@
-"""What an "accept" verdict does not cover: input that was not checked, and faults that the history cannot reveal."""
+"""What an "accept" verdict does not cover: the faults that a fully checked history cannot reveal."""
 
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any
 
-from raftproof.history.events import ClientHistory
+from raftproof.history.events import UNKNOWN, ClientHistory
 from raftproof.history.models.base import FINAL_READS, KeySpan, Model
 from raftproof.history.values import distinct
 from raftproof.wording import counted, listed_briefly
+
+DOUBT_NAMES = ("unknown-fields", "unknown-processes", "skipped-lines", "unread-files", "unchecked-watches")
+"""The parts of a history that may go unchecked. Each is an open condition, unless `--allow` turns it into a gap."""
 
 MIN_SUCCESS_SHARE = 0.25
 """Faults and refused compare-and-sets often cost a healthy test half of its operations, so the limit is lower."""
@@ -74,5 +77,6 @@ def unread_writes(history: ClientHistory, model: Model) -> Iterator[str]:
         yield f"{counted(unread_keys, 'written key was', 'written keys were')} never read"
     if unread > (0 if FINAL_READS in model.consistencies else MAX_UNREAD_SHARE * total):
         yield f"{counted(unread, 'acknowledged write was', 'acknowledged writes were')} not checked by a later read"
-    if all(model.is_read(call.operation, call.result) for call in history.calls):
+    # A read whose result reveals an unknown initial value changes the model's state, but it is no write.
+    if all(any(model.is_read(call.operation, result) for result in (call.result, UNKNOWN)) for call in history.calls):
         yield "nothing was written"
