@@ -22,7 +22,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
-from raftproof.verdict import Verdict
+from raftproof.verdict import Conclusion, Verdict
 from raftproof.version import __version__
 
 if TYPE_CHECKING:
@@ -95,6 +95,7 @@ __all__ = [
     "ActionConstraint",
     "AdapterJudgement",
     "Clock",
+    "Conclusion",
     "Counterexample",
     "CourseJudgement",
     "Deliver",

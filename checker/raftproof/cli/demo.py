@@ -12,7 +12,7 @@ from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli import options as o
 from raftproof.cli.check.levels import LevelResult
 from raftproof.cli.check.levels_report import level_words
-from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
+from raftproof.cli.exits import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.engine import PropertyResult
@@ -130,11 +130,11 @@ def prove_theorems() -> Section:
     quorums = prove_quorums()
     safety = prove_raft().outcomes
     theorems = [*quorums, *safety]
-    verdict = conclusion_of("quorums overlap, and the specification is safe", theorems).verdict
+    conclusion = conclusion_of("quorums overlap, and the specification is safe", theorems)
     size = f"{len(quorums)} theorems about quorums, and {len(safety)} about the specification"
-    lines = wrapped(size, f"{INDENT}{verdict.upper()}: ")
+    lines = wrapped(size, f"{INDENT}{conclusion.verdict.upper()}: ")
     lines += verdict_lines(theorems, [[TWO_QUORUMS_SHARE_A_SERVER], FAULT_TOLERANCE, PAPER_PROPERTIES])
-    return Section(lines, EXIT_CODES[verdict])
+    return Section(lines, exit_code(conclusion))
 
 
 def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Sequence[Sequence[str]]) -> list[str]:

@@ -1,11 +1,11 @@
 """Exit codes, which have the same meaning in every command.
 
-Only code 1 means that the system under test is wrong, and only code 0 means that no problem was found. Other codes are
-used for a reached limit, an invalid option and a bug in raftproof, so that a script cannot mistake them for either
+Only code 1 means that the system under test is wrong, and only code 0 means that the claim was established. An open
+condition, an invalid option and a bug in raftproof have other codes, so that a script cannot mistake them for either
 answer.
 """
 
-from raftproof.verdict import Conclusion
+from raftproof.verdict import NEGATIVE, Conclusion
 
 SUCCESS = 0
 VIOLATED = 1
@@ -14,20 +14,6 @@ INCONCLUSIVE = 3
 VACUOUS = 4
 DEVIATES = 5
 INTERNAL_ERROR = 70  # EX_SOFTWARE of sysexits.h
-
-EXIT_CODES = {
-    "holds": SUCCESS,
-    "proved": SUCCESS,
-    "accept": SUCCESS,
-    "not violated": SUCCESS,
-    "violated": VIOLATED,
-    "refuted": VIOLATED,
-    "reject": VIOLATED,
-    "inconclusive": INCONCLUSIVE,
-    "vacuous": VACUOUS,
-    "deviates": DEVIATES,
-}
-"""The exit code for each verdict."""
 
 MEANINGS = {
     SUCCESS: "success: a verdict such as HOLDS, PROVED, ACCEPT or NOT VIOLATED",
@@ -42,4 +28,8 @@ MEANINGS = {
 
 def exit_code(conclusion: Conclusion) -> int:
     """Return the exit code of a command that has reached this conclusion."""
-    return EXIT_CODES[conclusion.verdict]
+    if conclusion.is_positive:
+        return SUCCESS
+    if conclusion.verdict in NEGATIVE:
+        return VIOLATED
+    return {"inconclusive": INCONCLUSIVE, "vacuous": VACUOUS, "deviates": DEVIATES}[conclusion.verdict]

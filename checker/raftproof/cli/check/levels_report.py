@@ -88,7 +88,7 @@ def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: Ch
     elif last.result.verdict == "inconclusive":
         known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
         lines += ["", *wrapped(known), *advice_lines(problem, levels, options)]
-    return ResultReport(document, lines, report.verdict)
+    return ResultReport(document, lines, report.verdict_line)
 
 
 def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> list[str]:

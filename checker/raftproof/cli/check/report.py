@@ -73,12 +73,12 @@ class ResultReport(NamedTuple):
     document: dict[str, Any]
     lines: list[str]
     """Everything that is printed before the verdict."""
-    verdict: str
+    verdict_line: str
 
     @property
     def text(self) -> str:
         """The whole text. The verdict comes last, so that it is on the screen however long the report is."""
-        return "\n".join([*self.lines, "", self.verdict]).lstrip("\n")
+        return "\n".join([*self.lines, "", self.verdict_line]).lstrip("\n")
 
 
 class ReportOptions(NamedTuple):

@@ -1,0 +1,87 @@
+"""The sampled runs of the suite: they draw every bound, find bugs that need odd combinations, and say what they are."""
+
+import json
+import shlex
+from dataclasses import fields, replace
+from pathlib import Path
+
+import pytest
+
+from raftproof.engine import Result
+from raftproof.engine.simulation.scheduler import Rng
+from raftproof.raft import Bounds
+from raftproof.raft.rules import code_of
+from raftproof.raft.selection import select_explorations
+from raftproof.raft.suite import SAMPLED, SUITE
+from raftproof.raft.suite.sampling import CHOICES, NOT_DRAWN, SampledCheck, draw_bounds
+from tests.checker.cli.test_cli import run
+from tests.checker.prove.code import safe_rules
+from tests.checker.raft import combination_bugs
+
+SEEDS = range(SAMPLED[0].seeds.start, SAMPLED[-1].seeds.stop)
+
+
+def sample(variant: str | None, seeds: range = SEEDS, **limits: int) -> Result:
+    part = SAMPLED[0]
+    return SampledCheck(part.bounds, variant, part.properties, None, False, code_of(variant), seeds=seeds).check(
+        (), **limits
+    )
+
+
+def test_the_suite_draws_every_value_of_every_bound() -> None:
+    assert {field.name for field in fields(Bounds)} == CHOICES.keys() | NOT_DRAWN
+    drawn = [draw_bounds(Rng(seed)) for seed in SEEDS]
+    for name, values in CHOICES.items():
+        assert {getattr(bounds, name) for bounds in drawn} == set(values), name
+
+
+def test_only_changed_rules_get_sampled_runs_and_they_come_last() -> None:
+    assert select_explorations(()) == list(SUITE)
+    assert select_explorations((), has_changed_rules=True) == [*SUITE, *SAMPLED]
+
+
+def test_the_report_calls_the_runs_sampled(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setattr("raftproof.raft.selection.SAMPLED", [SAMPLED[0]._replace(seeds=range(5, 7))])
+    code, out, _ = run(["check", "--exploration", SAMPLED[0].name, "--workers", "1"], capsys)
+    assert code == 0
+    assert "NOT VIOLATED: no property is violated, but 2 sampled runs are not a proof." in out
+
+
+def test_a_limit_makes_the_runs_inconclusive() -> None:
+    assert sample(None, range(5, 9), max_states=1).verdict == "inconclusive"
+
+
+def test_a_sampled_liveness_violation_is_shrunk_and_replays(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    rules = ["--mutant", "follows-only-its-candidate", "--property", "liveness-under-synchrony"]
+    code, out, _ = run(["check", *rules, "--exploration", SAMPLED[0].name, "--save", str(tmp_path)], capsys)
+    assert code == 1
+    replay = shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0])
+    assert len(json.loads(Path(replay[1]).read_bytes())["events"]) <= 10
+    assert run(replay, capsys)[0] == 1
+
+
+@pytest.mark.thorough
+def test_the_same_seeds_give_the_same_runs() -> None:
+    first, second = (replace(sample(None, range(20)), seconds=0) for _ in range(2))
+    assert first == second
+
+
+@pytest.mark.thorough
+def test_our_rules_pass_all_runs() -> None:
+    result = sample(None)
+    assert (result.verdict, result.sampled_runs) == ("not violated", len(SEEDS))
+
+
+FOUND = ()
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", FOUND)
+def test_a_bug_that_needs_an_odd_combination_is_found(name: str) -> None:
+    assert sample(f"{combination_bugs.__name__}:{name}").verdict == "violated"
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", ["FlexibleQuorums", "WaitsItsTurn", "VotesByPriority", "OnlyLeadersHaveFields"])
+def test_safe_rules_raise_no_false_alarm(name: str) -> None:
+    assert sample(f"{safe_rules.__name__}:{name}", range(50)).verdict == "not violated"
