@@ -10,6 +10,7 @@ To add a bound:
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
    `terms.py` must limit the same events, or exclude the bound in `suits_terms`.
 6. If it turns on a part of the protocol, add that to `raftproof.raft.coverage.features`. The suite then explores it.
+7. List its values in `raftproof.raft.suite.sampling`, for the sampled runs.
 """
 
 import shlex
