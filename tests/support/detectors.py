@@ -120,7 +120,7 @@ DETECTORS = {
     "snapshot-at-every-heartbeat": Detectors("lost snapshots", TERMS | ABSTRACTION),
     "lost-snapshot-is-never-repeated": Detectors("snapshots", ADAPTER_JUDGE, liveness="HeartbeatTimeout"),
     "heartbeat-ends-no-probe": Detectors("liveness", ADAPTER_JUDGE, liveness="AppendEntriesResponse"),
-    "cached-members-survive-snapshot": Detectors("tour: stale removed", TERMS | ABSTRACTION),
+    "cached-members-survive-snapshot": Detectors("tour: stale removed", TERMS | ABSTRACTION, code="RequestVote"),
     "chunks-delay-elections": Detectors("timers", frozenset()),
     "pause-restarts-election-timer": Detectors("timers", frozenset()),
     "pause-restarts-quorum-timer": Detectors("timers", frozenset()),

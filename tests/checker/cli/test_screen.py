@@ -49,7 +49,7 @@ def test_a_success_fits_the_screen_with_its_bounds_and_gaps(command: str, verdic
 
 def test_the_summary_admits_skipped_properties(capsys: Capture) -> None:
     _, out = run_on_screen(f"{SMALL} --writes 0 --property election-safety", capsys)
-    assert "Not covered: 24 other safety properties" in out
+    assert "Not covered: 25 other safety properties" in out
 
 
 def test_verbose_has_what_the_summary_leaves_out(capsys: Capture) -> None:

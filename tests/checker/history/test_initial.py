@@ -105,11 +105,11 @@ def test_keys_that_began_with_the_same_value() -> None:
 
 
 def test_keys_that_began_with_different_values() -> None:
-    """No single value explains them, and none is recommended."""
+    """No single value explains them, so the advice is an unknown value."""
     events = reads(("x", 0), ("y", 1))
-    assert "--initial" not in reason(events)
+    assert reason(events).endswith("use --initial unknown")
     assert "this key would be linearizable with the initial value 0, but not all others" in reason(events)
-    assert "--initial" not in reason(reads(("x", 0), ("y", None)))
+    assert "--initial 0" not in reason(reads(("x", 0), ("y", None)))
     assert judge_history([*write("x", 0), *write("y", 1), *events], model="register").is_accepted
 
 

@@ -1,10 +1,8 @@
 """The sampled runs of the suite: they draw every bound, find bugs that need odd combinations, and say what they are."""
 
-import json
-import shlex
 from dataclasses import fields, replace
-from pathlib import Path
 
+import msgspec
 import pytest
 
 from raftproof.engine import Result
@@ -14,6 +12,7 @@ from raftproof.raft.rules import code_of
 from raftproof.raft.selection import select_explorations
 from raftproof.raft.suite import SAMPLED, SUITE
 from raftproof.raft.suite.sampling import CHOICES, NOT_DRAWN, SampledCheck, draw_bounds
+from raftproof.report.counterexample_file import Recorded, recorded, replay
 from tests.checker.cli.test_cli import run
 from tests.checker.prove.code import safe_rules
 from tests.checker.raft import combination_bugs
@@ -51,13 +50,13 @@ def test_a_limit_makes_the_runs_inconclusive() -> None:
     assert sample(None, range(5, 9), max_states=1).verdict == "inconclusive"
 
 
-def test_a_sampled_liveness_violation_is_shrunk_and_replays(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    rules = ["--mutant", "follows-only-its-candidate", "--property", "liveness-under-synchrony"]
-    code, out, _ = run(["check", *rules, "--exploration", SAMPLED[0].name, "--save", str(tmp_path)], capsys)
-    assert code == 1
-    replay = shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0])
-    assert len(json.loads(Path(replay[1]).read_bytes())["events"]) <= 10
-    assert run(replay, capsys)[0] == 1
+def test_a_sampled_liveness_violation_is_shrunk_and_replays() -> None:
+    variant = f"{combination_bugs.__name__}:LearnerThatIsFarBehindGetsNothing"
+    result = sample(variant)
+    found = result.counterexample
+    assert (found.violated, found.length <= 40) == ("Liveness Under Synchrony", True)
+    saved = recorded(found, Bounds.from_dict(result.bounds), variant, "test")
+    assert replay(msgspec.convert(saved, Recorded), variant).violated == found.violated
 
 
 @pytest.mark.thorough
@@ -72,7 +71,16 @@ def test_our_rules_pass_all_runs() -> None:
     assert (result.verdict, result.sampled_runs) == ("not violated", len(SEEDS))
 
 
-FOUND = ()
+FOUND = (
+    "OversizedEntryAfterSnapshotIsNeverSent",
+    "LearnerThatIsFarBehindGetsNothing",
+    "HintSkipsAWholeBatch",
+    "FifthTermForgetsTheVote",
+    "RemovedServersCountForTheQuorum",
+    "PreCandidateWithASnapshotAndAChangeNeverWins",
+    "ChangeAfterAFullMessageIsNeverSent",
+)
+"""These bugs are found early, so they do not depend on one lucky seed."""
 
 
 @pytest.mark.thorough

@@ -104,7 +104,10 @@ def result_report(
         result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
-    document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
+    found = result.counterexample or result.deviation
+    saved = recorded_and_saved(found, Bounds.from_dict(result.bounds), variant, options.save) if found else None
+    replayable = saved.document if saved and result.counterexample else None
+    document = result_document(result, RaftLabels(), replayable) | {"mutant": variant}
     if bounds and (lifted := lifted_restrictions(bounds, checked_names(result))):
         document["lifted"] = lifted
     rows = (
@@ -115,12 +118,11 @@ def result_report(
         situations = [] if bounds else count_situations(result.covered)
         document["coverage"] = coverage_document(coverage, situations)
         lines += coverage_rows(coverage, situations, bounds, options.verbose)
-    if found := result.counterexample or result.deviation:
-        within = Bounds.from_dict(result.bounds)
-        saved = recorded_and_saved(found, within, variant, options.save)
-        document["deviation" if result.deviation else "counterexample"] = saved.document
-        lines += ["", counterexample_text(found, narrated(found, within, variant), options.verbose), ""]
+    if found and saved:
+        narration = narrated(found, Bounds.from_dict(result.bounds), variant)
+        lines += ["", counterexample_text(found, narration, options.verbose), ""]
         if result.deviation:
+            document["deviation"] = saved.document
             lines += [*wrapped(NOT_PROVED), ""]
         lines += next_steps(saved.path, variant)
     elif result.verdict != "inconclusive":

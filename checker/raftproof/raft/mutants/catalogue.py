@@ -47,7 +47,7 @@ class Mutant:
 # The reasons for `invisible`
 NEXT_INDEX = "the specification does not model next_index or flow control"
 OUTPUTS = "the specification does not model timers, message sizes or the state machine"
-DERIVED = "within these bounds, the stale configuration leads to no step that the specification forbids"
+DERIVED = "the bounds end before the server acts on its stale configuration"
 ONLY_LIVENESS = "the specification describes only safety, not liveness"
 
 MUTANTS: dict[str, Mutant] = {}

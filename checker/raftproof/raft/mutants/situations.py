@@ -93,13 +93,13 @@ class RankingGoesStale(KeepsRanking):
 
 
 class CachingState(core.ServerState, frozen=True):
-    """A server that caches the configuration of the latest membership change that it has seen."""
+    """A server that caches a configuration, for use while its log contains none."""
 
     members: core.Configuration | None = None
 
 
 class CachesMembers(Raft):
-    """The bookkeeping of `CachedMembersSurviveSnapshot`: a correct cache of the configuration."""
+    """The bookkeeping of `CachedMembersSurviveSnapshot`. On its own, it never fills the cache."""
 
     def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
         return CachingState(**asdict(super().start(server, disk)))
@@ -122,5 +122,5 @@ class CachedMembersSurviveSnapshot(CachesMembers):
     """A snapshot erases an uncommitted membership change, but the server keeps using that configuration."""
 
     def restored(self, state: core.ServerState, snapshot: core.Snapshot) -> core.ServerState:
-        after: Any = super().restored(state, snapshot)
+        after = super().restored(state, snapshot)
         return replace(after, members=self.configuration(state)) if state.log.changes else after

@@ -30,9 +30,9 @@ from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.deviations import tightened
-from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
 from raftproof.raft.properties import safety
-from raftproof.raft.properties.liveness import LIVENESS, liveness_property
+from raftproof.raft.properties.liveness import LIVENESS, StuckError, SynchronousCluster, liveness_property
 from raftproof.raft.rounds import Group, RandomRounds, kind_of_input
 from raftproof.raft.system import raft_system
 
@@ -81,10 +81,10 @@ NEEDS = {
 MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
 """With n servers there are about 3^n joint changes, so larger clusters only replace a voter."""
 
-PHASES = 3
-"""The number of times that a run checks liveness."""
+PHASES = 15
+"""After each phase of a run, the cluster must be able to elect a leader and bring every member up to date."""
 
-ROUNDS_PER_PHASE = 25
+ROUNDS_PER_PHASE = 5
 
 INPUT_WEIGHTS: Mapping[type, float] = {
     core.ClientRequest: 4,
@@ -103,6 +103,8 @@ INPUT_WEIGHTS: Mapping[type, float] = {
 
 WEIGHT_FACTORS = (0.2, 1, 1, 3)
 """Each run multiplies each weight by one of these factors."""
+
+MAX_CHANGE_ATTEMPTS = 8
 
 BURSTS = (1, 1, 2, 4)
 """How many requests arrive in a row. Several are needed to fill a message or a window."""
@@ -141,21 +143,32 @@ class LazyProcess(RaftProcess):
 class SampledRounds(RandomRounds):
     """One sampled run. Each server keeps its side of a partition for a while, so that logs drift far apart."""
 
-    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, liveness: Monitor, rng: Rng) -> None:
+    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
         super().__init__(semantics, bounds, monitor, rng)
-        self._liveness = liveness
         self._weights = [weight * rng.one_of(WEIGHT_FACTORS) for weight in INPUT_WEIGHTS.values()]
         self._repartition_chance = rng.one_of((0.1, 0.2, 0.5))
         self._groups: dict[int, Group] = {}
 
-    def run(self) -> None:
-        """Take all rounds, or stop at a violation."""
-        for _ in range(PHASES):
+    def run(self, synchronous: SynchronousCluster | None) -> None:
+        """Take all rounds, or stop at a violation. `synchronous` checks liveness; without it, only safety is checked."""
+        for phase in range(1, PHASES + 1):
             for _ in range(ROUNDS_PER_PHASE):
                 self._next_round()
-            self.violated = self.violated or self._liveness.broken_by_state(self.execution.without_network(), 0)
+            # Serving every kind of request takes ten times as long as settling, so it is tried only once.
+            if synchronous and not self.violated and self._is_stuck(synchronous, serves_requests=phase == PHASES):
+                self.violated = LIVENESS
             if self.violated:
                 return
+
+    def _is_stuck(self, synchronous: SynchronousCluster, serves_requests: bool) -> bool:
+        nodes: Any = self.execution.processes
+        try:
+            settled = synchronous.settle(tuple(map(at_rest, nodes)))
+            if serves_requests:
+                synchronous.serve_requests(settled.nodes)
+        except StuckError:
+            return True
+        return False
 
     def _next_round(self) -> None:
         rng = self._rng
@@ -173,8 +186,24 @@ class SampledRounds(RandomRounds):
         if pid not in self._groups:
             self._groups[pid] = self._servers if rng.chance(0.3) else self._group(pid)
         among = self._groups[pid] if rng.chance(0.8) else ()
+        if kind is core.Change:
+            self._change(pid, among)
+            return
         for _ in range(rng.one_of(BURSTS) if kind in (core.ClientRequest, core.ReadRequest) else 1):
             self._round(pid, kind, among)
+
+    def _change(self, pid: int, among: Group) -> None:
+        """Request membership changes until one has an effect. Most are refused or redundant in any given state."""
+        requests = self._inputs(pid, core.Change)
+        joint = [request for request in requests if isinstance(request.change, core.JointChange)]
+        single = [request for request in requests if isinstance(request.change, core.Change)]
+        # Joint changes are far more numerous, and would otherwise crowd out the others.
+        choices = (joint if self._rng.chance(0.5) else single) or requests
+        steps = len(self.events)
+        for _ in range(min(len(choices), MAX_CHANGE_ATTEMPTS)):
+            self.give(pid, self._rng.one_of(choices), among)
+            if len(self.events) > steps:
+                return
 
 
 @dataclass(frozen=True)
@@ -207,7 +236,7 @@ class SampledCheck(RaftCheck):
             result = replace(result, complete=False, limit=error.limit)
         except KeyboardInterrupt:
             result = replace(result, complete=False, limit=INTERRUPTED)
-        violated = result.counterexample and result.counterexample.violated
+        violated = result.counterexample.violated if result.counterexample else None
         properties = Monitor(self._properties_within(self.bounds, rules)).results(violated, result.complete)
         return replace(result, transitions=result.states, properties=properties, seconds=budget.seconds)
 
@@ -218,11 +247,9 @@ class SampledCheck(RaftCheck):
     def _take_run(self, seed: int, rules: type[Raft]) -> SampledRounds:
         rng = Rng(seed)
         bounds = draw_bounds(rng)
-        properties = self._properties_within(bounds, rules)
-        of_steps = Monitor([checked for checked in properties if checked.name != LIVENESS])
-        of_phases = Monitor([checked for checked in properties if checked.name == LIVENESS])
-        run = SampledRounds(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, of_steps, of_phases, rng)
-        run.run()
+        monitor = Monitor([checked for checked in safety(bounds, rules) if checked.name in self.properties])
+        run = SampledRounds(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, monitor, rng)
+        run.run(SynchronousCluster(bounds, bounds.raft(rules)) if LIVENESS in self.properties else None)
         gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other
         return run
 

@@ -25,8 +25,8 @@ from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough, thorough_except
 
 THEOREM_OF = {name: detectors.code for name, detectors in DETECTORS.items() if detectors.code}
-INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale"}
-"""One calls a decoder in C. The other needs an invariant of its own field."""
+INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale", "cached-members-survive-snapshot"}
+"""The first calls a decoder in C. The others need an invariant of a custom field."""
 
 
 def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeOutcome:
