@@ -150,7 +150,7 @@ class SampledRounds(RandomRounds):
         self._groups: dict[int, Group] = {}
 
     def run(self, synchronous: SynchronousCluster | None) -> None:
-        """Take all rounds, or stop at a violation. `synchronous` checks liveness; without it, only safety is checked."""
+        """Take all rounds, or stop at a violation. Liveness is checked only if `synchronous` is given."""
         for phase in range(1, PHASES + 1):
             for _ in range(ROUNDS_PER_PHASE):
                 self._next_round()
