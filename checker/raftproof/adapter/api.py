@@ -242,6 +242,8 @@ def replay_schedule(
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
         judgement = replace(judgement, open_conditions=(reason,))
+    elif (reason := run.cluster.abandoned_because) and judgement.verdict == "accept":
+        judgement = replace(judgement, open_conditions=(f"the replay could not be finished: {reason}",))
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
 
 

@@ -110,6 +110,7 @@ class AdapterCluster:
         requests: All requests to the adapter.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
+        abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
     """
 
     keeps_going = False
@@ -150,6 +151,7 @@ class AdapterCluster:
         self.requests = [setup.request()]
         self.unsupported: dict[str, str] = {}
         self.violation: Violation | None = None
+        self.abandoned_because = ""
         self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
@@ -260,6 +262,9 @@ class AdapterCluster:
         except (AdapterError, NoResponseError) as error:
             self._fail(VALID_RESPONSES if isinstance(error, AdapterError) else TIMELY_RESPONSES, str(error))
             raise
+        except InconclusiveError as error:
+            self.abandoned_because = str(error)
+            raise
         return event.do not in self.unsupported
 
     def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
@@ -267,7 +272,8 @@ class AdapterCluster:
         if event.do != "fail" and event.server not in self.failed:
             self._fail(properties.NO_PANIC.name, str(error))
         elif event.do == "crash":
-            raise InconclusiveError(f"the whole adapter has stopped after a failed write: {error}")
+            self.abandoned_because = f"the whole adapter has stopped after a failed write: {error}"
+            raise InconclusiveError(self.abandoned_because)
         else:
             self.failed.add(event.server)
             self.execute(ClusterEvent(event.number, "crash", event.server))

@@ -154,10 +154,16 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
         yield f"the test was limited to {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])}"
     if plan.methods == ("self-check",):
         return
+    if abandoned := abandoned_runs(suite):
+        yield f"{counted(abandoned, 'run')} could not be checked to the end"
     if "applied" not in can:
         yield "the state machine was not checked"
     if plan.single is None:
         yield from coverage_gaps(suite, judgement)
+
+
+def abandoned_runs(suite: AdapterSuite) -> int:
+    return sum(result.abandoned_runs for result in suite.results)
 
 
 def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
@@ -224,6 +230,9 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterato
         if each.answer in ("no", "not_asked"):
             yield f'the adapter did not pass the self-check question "{each.question}"'
     yield from undecided_explorations(suite, judgement)
+    runs = sum(result.runs for result in suite.results)
+    if 2 * abandoned_runs(suite) > runs and all(deviation.is_allowed for deviation in judgement.deviations):
+        yield f"{abandoned_runs(suite):,} of {counted(runs, 'run')} could not be checked to the end"
     for result in suite.results:
         yield from lacking_requests(result.unsupported)
     if sampled_steps(suite.results) >= ENOUGH_STEPS:

@@ -163,3 +163,35 @@ def test_an_invalid_baseline_gets_one_line(
     (line,) = capsys.readouterr().err.splitlines()
     assert complaint in line
     assert file.read_bytes() == content
+
+
+def losing_track_after(requests: int) -> Changed:
+    """Return the reference, whose servers report an entry that they have never shown after some requests of a run."""
+    count = 0
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        nonlocal count
+        count = 0 if request.get("do") == "begin" else count + 1
+        answer = ask(request)
+        for step in answer.get("steps", ()) if count > requests else ():
+            step["state"]["last"] += 1
+        return answer
+
+    return Changed(change)
+
+
+UNKNOWN_LOG = ["log-changes-without-entries"]
+
+
+def test_a_replay_whose_recovery_is_abandoned_is_inconclusive() -> None:
+    saved = leader_of_a_half()
+    only_recovery = msgspec.structs.replace(saved, events=(), down=())
+    assert replay_schedule(losing_track_after(10**6), only_recovery).verdict == "accept"
+    judgement = replay_schedule(losing_track_after(1), only_recovery, allow=UNKNOWN_LOG)
+    assert (judgement.verdict, "could not be finished" in judgement.inconclusive_reason) == ("inconclusive", True)
+
+
+def test_a_suite_whose_runs_are_abandoned_is_inconclusive() -> None:
+    judgement = judge_adapter(losing_track_after(3), only=["scripts"], servers=5, allow=UNKNOWN_LOG)
+    assert judgement.verdict == "inconclusive"
+    assert any("could not be checked to the end" in condition for condition in judgement.open_conditions)

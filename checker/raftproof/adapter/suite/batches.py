@@ -126,6 +126,7 @@ class BatchResult:
 
     Attributes:
         steps: The judged steps. In replays for a recovery, only the properties are checked.
+        abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         queue_steps: Of those with pending writes, the steps within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
         faults: For each signature that is still wanted, the shortest run.
@@ -140,6 +141,7 @@ class BatchResult:
     requests: int = 0
     steps: int = 0
     runs: int = 0
+    abandoned_runs: int = 0
     recoveries: int = 0
     statistics: Counter[str] = field(default_factory=Counter)
     inputs: InputCounts = field(default_factory=Counter)
@@ -329,6 +331,7 @@ class BatchRunner:
                     [live.servers for live in live_sets_of(cluster)] or [frozenset(cluster.servers)]
                 )
                 standstill = recover(cluster, sorted(set(cluster.servers) - live), self._patience)
+        self.result.abandoned_runs += bool(cluster.abandoned_because)
         self.result.runs += 1
         self.result.statistics += statistics_of(cluster)
         self._collect_confirmed(FinishedRun(cluster, standstill))
