@@ -190,6 +190,10 @@ def status(*ids: int, cluster: int = 7, **fields: object) -> Any:
     ]
 
 
+def on_host_9(member: dict[str, Any]) -> dict[str, Any]:
+    return member | {"peerURLs": [f"http://h9:238{member['ID']}"]}
+
+
 NOSPACE = ["memberID:2 alarm:NOSPACE "]
 NO_STATUS = b"Failed to get the status of endpoint h3:2379 (context deadline exceeded)\n"
 
@@ -215,6 +219,11 @@ OPEN_CONDITIONS = {
     "an error (\\x07)": [members(), status(1, 2, 3, errors=["\a"])],
     "m3 passed one check and failed another": [members(), health(1, 2, 3), NO_STATUS],
     "names no endpoint that has failed": [members(), b"\nError: unhealthy cluster"],
+    "the command `endpoint health`, but no result": [members(), b"\n$ etcdctl endpoint health --cluster"],
+    "a failed request, but no result": [members(), {"level": "warn", "msg": "retrying of unary invoker failed"}],
+    "has an active alarm (CORRUPT)": [members(), {"alarms": [{"memberID": 1, "alarm": 2}]}],
+    "the log of m3 is more than 5,000 entries behind": [members(), status(1, 2, raftIndex=9_000), status(3)],
+    "run on the same node (h9)": [{"members": [on_host_9(member) for member in members()["members"]]}],
     "the node of m1 is not Ready": [members(), health(1, 2, 3), node("m1", {}, ready="False")],
 }
 

@@ -4,15 +4,19 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
 from raftproof.cli.prove_quorum.documents import ZONE_LABEL, ClusterDocuments
-from raftproof.cli.prove_quorum.inventory import Inventory, InventoryServer
+from raftproof.cli.prove_quorum.inventory import Inventory, InventoryServer, parse_address
 from raftproof.prove import Deployment
 from raftproof.prove.results import ClusterCondition
 from raftproof.wording import listed, listed_briefly, printable
 
 ADD_MEMBER_LIST = "Add the output of `etcdctl member list`, or name the members with --servers."
 RENEW_MEMBER_LIST = "Run `etcdctl member list` again on this cluster, and pass its whole output."
-CHECK_ALL_MEMBERS = "Run `etcdctl endpoint health --cluster`, and pass its whole output."
+CHECK_ALL_MEMBERS = "Run `etcdctl endpoint health --cluster 2>&1`, and pass its whole output."
 CHECK_AGAIN = "Run `etcdctl endpoint status --cluster` again when the cluster is stable."
+
+
+MAX_LAG_ENTRIES = 5_000
+"""etcd keeps this many entries for a slow follower. Members answer at different moments, so a small lag is normal."""
 
 
 def find_conditions(inventory: Inventory, down: Collection[str]) -> tuple[ClusterCondition, ...]:
@@ -88,6 +92,9 @@ def health_conditions(inventory: Inventory, voters: Sequence[InventoryServer]) -
     elif documents.failure_line and not (documents.status_failures or has_failed_check):
         clause = f"the input says '{documents.failure_line}', but names no endpoint that has failed"
         yield ClusterCondition(clause, CHECK_ALL_MEMBERS)
+    elif documents.sign_of_check and not documents.has_checks:
+        clause = f"the input contains {documents.sign_of_check}, but no result of a check"
+        yield ClusterCondition(clause, CHECK_ALL_MEMBERS)
     if unstable := [server for server in voters if server.has_conflicting_checks]:
         yield ClusterCondition(f"{names_of(unstable)} passed one check and failed another", CHECK_ALL_MEMBERS)
 
@@ -111,18 +118,32 @@ def leader_conditions(inventory: Inventory, voters: Sequence[InventoryServer]) -
         yield ClusterCondition(f"the leader {names_of(failed)} counts as down", CHECK_AGAIN)
     elif statuses and all(server.statuses for server in running) and not any(server.is_leader for server in running):
         yield ClusterCondition("no running voter reports that it is the leader", CHECK_AGAIN)
+    least_index = max((status.index for status in statuses), default=0) - MAX_LAG_ENTRIES
+    if lagging := [server for server in voters if any(status.index < least_index for status in server.statuses)]:
+        clause = f"the log of {names_of(lagging)} is more than {MAX_LAG_ENTRIES:,} entries behind"
+        yield ClusterCondition(clause, CHECK_AGAIN)
     if errors := sorted({error for status in statuses for error in status.other_errors}):
         yield ClusterCondition(f"the status reports an error ({listed_briefly(errors)})", CHECK_AGAIN)
+
+
+def machine_of(server: InventoryServer) -> str | None:
+    """Return a server's node, or else the host of its peer URL. A loopback address means a test cluster, so None."""
+    if server.node:
+        return server.node.metadata.name
+    if not (server.member and server.member.peer_urls):
+        return None
+    host = parse_address(server.member.peer_urls[0]).host
+    return None if host.startswith("127.") or host == "::1" else host
 
 
 def node_conditions(voters: Sequence[InventoryServer]) -> Iterator[ClusterCondition]:
     if not_ready := [server for server in voters if server.node and server.node.is_ready is False]:
         clause = f"the node of {names_of(not_ready)} is not Ready, although etcd answers there"
         yield ClusterCondition(clause, "Repair the node, or pass the member to --down.")
-    nodes = Counter(server.node.metadata.name for server in voters if server.node)
+    nodes = Counter(filter(None, map(machine_of, voters)))
     if shared := [node for node, count in nodes.items() if count > 1]:
         clause = f"several voters run on the same node ({listed(shared)}), so they may fail together"
-        yield ClusterCondition(clause, "Move them to separate nodes, or omit the nodes and name each node in --zones.")
+        yield ClusterCondition(clause, "Move them to separate nodes, or describe the cluster by names in --zones.")
 
 
 def unknown_zone_conditions(end: Deployment, unknown_zone: str | None) -> tuple[ClusterCondition, ...]:

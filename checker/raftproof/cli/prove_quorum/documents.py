@@ -18,6 +18,11 @@ from raftproof.wording import printable
 ZONE_LABEL = "topology.kubernetes.io/zone"
 REGION_LABEL = "topology.kubernetes.io/region"
 
+REMARKS = {"failureLine", "signOfCheck"}
+"""The documents that say nothing about any particular member."""
+
+ALARM_NAMES = {1: "NOSPACE", 2: "CORRUPT"}
+
 NO_LEADER = "etcdserver: no leader"
 STATUS_ALARM = re.compile(r"(?:memberID: ?\d+ +)?alarm: ?(\w+)")
 
@@ -62,6 +67,18 @@ class MemberListing(msgspec.Struct):
     header: ResponseHeader = msgspec.field(default_factory=ResponseHeader)
 
 
+class ActiveAlarm(msgspec.Struct):
+    """An entry of `alarm list`, with the number of its type."""
+
+    alarm: int
+
+
+class AlarmListing(msgspec.Struct):
+    """The output of `alarm list`, if there are alarms."""
+
+    alarms: list[ActiveAlarm]
+
+
 class EndpointHealth(msgspec.Struct):
     """An entry of `endpoint health`, or an endpoint whose status could not be read."""
 
@@ -97,6 +114,7 @@ class MemberStatus(msgspec.Struct, rename="camel"):
     version: str = ""
     leader: int | str | None = 0
     term: int | str = msgspec.field(name="raftTerm", default=0)
+    index: int = msgspec.field(name="raftIndex", default=0)
     is_learner: bool = False
     errors: list[str] = []
 
@@ -195,6 +213,7 @@ class ClusterDocuments:
         status_failures: The endpoints that did not answer `endpoint status`.
         alarm_lines: The output of `alarm list`.
         failure_line: A message such as "Error: unhealthy cluster", which says that a check has failed, but not where.
+        sign_of_check: Evidence that a check was run, such as its command line. The output may still be missing.
     """
 
     members: list[ListedMember] = field(default_factory=list)
@@ -205,6 +224,7 @@ class ClusterDocuments:
     nodes: dict[str, KubernetesNode] = field(default_factory=dict)
     alarm_lines: list[str] = field(default_factory=list)
     failure_line: str = ""
+    sign_of_check: str = ""
 
     @property
     def statuses(self) -> list[MemberStatus]:
@@ -238,7 +258,7 @@ class ClusterDocuments:
         """Add the outputs in one file. Raises UsageError, which names the file as `source`."""
         try:
             documents = list(PastedText(content.decode(json.detect_encoding(content))).documents())
-            if all(isinstance(document, dict) and "failureLine" in document for document in documents):
+            if all(isinstance(document, dict) and REMARKS & document.keys() for document in documents):
                 raise ValueError(
                     f"it {'contains only log lines or commands' if content.strip() else 'is empty'}; {EXPECTED}"
                 )
@@ -262,16 +282,26 @@ class ClusterDocuments:
                 self.health += msgspec.convert(document, list[EndpointHealth])
             case [{"Endpoint": _}, *_]:
                 self.endpoint_statuses += msgspec.convert(document, list[EndpointStatus])
-            case {"statusFailure": failure}:
-                self.status_failures.append(msgspec.convert(failure, EndpointHealth))
-            case {"alarmLine": str(line)}:
-                self.alarm_lines.append(line)
-            case {"failureLine": str(line)}:
-                self.failure_line = line
             case {"items": _}:
                 self.nodes |= {node.metadata.name: node for node in msgspec.convert(document, NodeListing).items}
             case {"kind": "Node"}:
                 self._add({"items": [document]})
+            case _:
+                self._add_sign_of_trouble(document)
+
+    def _add_sign_of_trouble(self, document: object) -> None:
+        match document:
+            case {"statusFailure": failure}:
+                self.status_failures.append(msgspec.convert(failure, EndpointHealth))
+            case {"alarmLine": str(line)}:
+                self.alarm_lines.append(line)
+            case {"alarms": _}:
+                alarms = msgspec.convert(document, AlarmListing).alarms
+                self.alarm_lines += [f"alarm:{ALARM_NAMES.get(active.alarm, 'UNKNOWN')}" for active in alarms]
+            case {"failureLine": str(line)}:
+                self.failure_line = line
+            case {"signOfCheck": str(sign)}:
+                self.sign_of_check = sign
             case _:
                 raise ValueError(f"unknown kind of JSON document; {EXPECTED}")
 

@@ -278,7 +278,7 @@ class Inventory:
         if not self.documents.has_checks:
             yield (
                 "Servers are assumed to be running unless they are marked as down. To use their real state, pass the "
-                "output of `etcdctl endpoint health --cluster` to --down."
+                "output of `etcdctl endpoint health --cluster 2>&1` to --down."
             )
         elif checks and not any(check.is_running and not check.is_learner for check in checks):
             yield "Without a quorum, running members fail the health check too, so fewer servers may be down."

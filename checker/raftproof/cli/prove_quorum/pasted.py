@@ -30,6 +30,10 @@ COMMAND_LINE = re.compile(
 )
 """A line that starts with a shell prompt, such as `$`, `root@host:~#` or `[root@host ~]#`, or with a command."""
 
+CHECK_COMMAND = re.compile(r"\bendpoint +(health|status)\b")
+FAILED_REQUEST = "retrying of unary invoker failed"
+"""What the client logs if it cannot reach an endpoint."""
+
 FILTERED_MEMBER_LIST = re.compile(r"member +list\b[^;&]*?\| *(head|tail|e?grep|sed|awk)\b")
 
 OUTPUT_FRAGMENT = re.compile(
@@ -105,6 +109,7 @@ def convert_status(row: TableRow) -> dict[str, Any]:
         "leader": row.member_id if row.boolean("is leader") else None,
         "isLearner": "is learner" in row and row.boolean("is learner"),
         "raftTerm": int(row.matching("raft term", "[0-9]{1,20}", "a number")),
+        "raftIndex": int(row.matching("raft index", "[0-9]{1,20}", "a number")),
         "errors": [row["errors"]] if row.get("errors") else [],
     }
     return {"Endpoint": row.endpoint, "Status": status}
@@ -157,14 +162,16 @@ class PastedText:
     def documents(self) -> Iterator[object]:
         """Yield each output as the JSON document that etcdctl or kubectl would print for it.
 
-        Three kinds of lines have no such document. They become {"statusFailure": ...}, {"alarmLine": ...} and
-        {"failureLine": ...}.
+        Four kinds of lines have no such document. They become {"statusFailure": ...}, {"alarmLine": ...},
+        {"failureLine": ...} and {"signOfCheck": ...}.
         """
         while line := self._peek():
             if line.startswith(("{", "[{")) or (line.startswith("[") and not is_bracketed_text(line)):
                 document = self._read_json()
                 if not (isinstance(document, dict) and {"level", "msg"} <= document.keys()):
                     yield document
+                elif document["msg"] == FAILED_REQUEST:
+                    yield {"signOfCheck": "a warning about a failed request"}
             elif line.startswith(("+-", "|")):
                 yield from self._read_table()
             elif MEMBER_ROW.match(line):
@@ -206,11 +213,11 @@ class PastedText:
         elif FAILURE_LINE.match(line):
             yield {"failureLine": line[:MAX_QUOTED_CHARACTERS]}
         elif COMMAND_LINE.match(line) and not OUTPUT_FRAGMENT.search(line):
-            self._skip_command(line)
+            yield from self._read_command(line)
         elif OUTPUT_FRAGMENT.search(line) or not LOG_LINE.match(line):
             raise ValueError(f"line {self._line_number} is {line[:MAX_QUOTED_CHARACTERS]!r}; {EXPECTED}")
 
-    def _skip_command(self, first_line: str) -> None:
+    def _read_command(self, first_line: str) -> Iterator[object]:
         number = self._line_number
         lines = [first_line]
         while lines[-1].endswith("\\") and not OUTPUT_FRAGMENT.search(self._peek()):
@@ -219,6 +226,8 @@ class PastedText:
             raise ValueError(
                 f"the command in line {number} filters the members with {pipe[1]}; expected the whole list"
             )
+        if check := CHECK_COMMAND.search(" ".join(lines)):
+            yield {"signOfCheck": f"the command `endpoint {check[1]}`"}
 
     def _read_members(self) -> object:
         rows: list[TableRow] = []
