@@ -7,10 +7,14 @@ from msgspec.structs import asdict, replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.raft.properties.derived_state import stale_fact
+from raftproof.raft.properties.derived_state import RestartComparison
 
 ALL = core.Configuration(frozenset({0, 1, 2}))
 WITHOUT_S2 = core.Configuration(frozenset({0, 1}), removed=frozenset({2}))
+
+
+def stale_fact(rules: Raft, server: core.ServerState) -> str | None:
+    return RestartComparison(rules, Raft(3)).stale_fact(server)
 
 
 class CachingState(core.ServerState, frozen=True):
@@ -64,3 +68,46 @@ def test_a_restarted_server_may_first_learn_the_commit_index() -> None:
     server = replace(rules.start(1, core.DurableState(1, None, log)), commit_index=1, cached=WITHOUT_S2)
     assert stale_fact(rules, server) is None
     assert stale_fact(rules, replace(server, commit_index=0)) is not None
+
+
+class CachesWhetherItVotes(Caches):
+    def may_campaign(self, state: Any) -> bool:
+        return state.id in state.cached.voters
+
+
+def test_a_stale_field_is_found_only_if_it_changes_a_decision() -> None:
+    stale = replace(Caches(3).start(2), cached=WITHOUT_S2)
+    assert "which changes how it campaigns" in stale_fact(CachesWhetherItVotes(3), stale)
+    assert stale_fact(Caches(3), stale) is None
+
+
+class BootState(core.ServerState, frozen=True):
+    boot_index: int = 0
+
+
+class IsCautiousAfterARestart(Raft):
+    """Like etcd's pendingConfIndex, it assumes that any entry on its disk may be a membership change."""
+
+    def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
+        return BootState(**asdict(super().start(server, disk)), boot_index=disk.log.last_index)
+
+    def follower_in_term(self, state: Any, term: int, voted_for: int | None = None) -> core.ServerState:
+        return BootState(**asdict(super().follower_in_term(state, term, voted_for)), boot_index=state.boot_index)
+
+    def is_last_change_committed(self, state: Any) -> bool:
+        return state.boot_index <= state.commit_index and super().is_last_change_committed(state)
+
+    def may_campaign(self, state: Any) -> bool:
+        return state.boot_index <= state.commit_index and super().may_campaign(state)
+
+
+class AsksItsLeaderLast(Raft):
+    def peers(self, state: core.ServerState) -> tuple[int, ...]:
+        return tuple(sorted(super().peers(state), key=lambda peer: peer == state.leader_id))
+
+
+@pytest.mark.parametrize("variant", [IsCautiousAfterARestart, AsksItsLeaderLast])
+def test_caution_and_order_are_no_stale_facts(variant: type[Raft]) -> None:
+    rules = variant(3)
+    entry = core.AppendEntries(1, 0, 0, (core.Entry(1, None),))
+    assert stale_fact(rules, rules.step(rules.start(0), core.Receive(1, entry)).state) is None

@@ -1,8 +1,16 @@
 """Derived State Follows the Log: what a server derives from its log must not depend on how that log came about.
 
-Implementations cache their configuration, and forget to refresh the cache when a truncation or a snapshot removes a
-membership change (openraft#1808). No single step from such a state need be forbidden, because a server may ask fewer
-servers for their votes. So this invariant compares each server with a copy that has just restarted from the same disk.
+Implementations cache facts such as their configuration, and forget to refresh a cache when a truncation or a snapshot
+changes the log (openraft#1808). No single step from such a state need be forbidden, because a server may ask fewer
+servers for their votes. So this invariant compares each server with a copy that has just restarted from the same disk,
+in two ways:
+
+- The rules that answer questions about the members must give the same answers for both.
+- If `start` computes a custom field from the log, taking that field from the copy must not change how the server
+  campaigns and votes.
+
+A restarted server may be more cautious than a running one. So where caution is possible, a server that agrees with the
+standard rules is never blamed.
 """
 
 import dataclasses
@@ -10,7 +18,6 @@ from collections.abc import Iterator
 from functools import cache
 from itertools import combinations
 from operator import attrgetter
-from typing import Any
 
 from msgspec.structs import replace
 
@@ -20,18 +27,27 @@ from raftproof.engine.semantics import describe
 from raftproof.model import Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.process import sends_of
+from raftproof.raft.properties.changed_rules import outcome_of
+from raftproof.wording import listed
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 LABELS = RaftLabels()
 
+WITHOUT_S0 = core.Configuration(voters=frozenset({1}), removed=frozenset({0}))
+
+SAMPLE_LOGS = (core.Log(), core.Log().extended((core.Entry(1, None, WITHOUT_S0),)))
+"""These logs differ in their length, their last term and their members, so any fact derived from a log differs too."""
+
 
 def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return the invariant that the rules derive the same facts for a server as they would after its restart."""
-    rules = cache(lambda: bounds.raft(variant))  # only on first use, because the rules may refuse the bounds
+    # The rules are created only on first use, because they may refuse the bounds.
+    comparison = cache(lambda: RestartComparison(bounds.raft(variant), bounds.raft()))
 
     def explain(server: core.ServerState) -> str | None:
         try:
-            return stale_fact(rules(), server)
+            return comparison().stale_fact(server)
         except MemoryError:
             raise
         except Exception as error:
@@ -49,38 +65,86 @@ def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Proper
     return dataclasses.replace(invariant, symmetric=True)
 
 
-def stale_fact(rules: Raft, server: core.ServerState) -> str | None:
-    """Return a fact in which a server differs from its restarted copy, or None if there is none."""
-    restarted = rules.start(server.id, core.durable(server))
-    if not any(differences(rules, server, replace(restarted, commit_index=server.commit_index))):
-        return None
-    # Some libraries use a configuration only once it is committed. Such a copy must learn of the commit from a leader.
-    if restarted.commit_index < server.commit_index:
-        log = server.log
-        heartbeat = core.AppendEntries(server.current_term, log.last_index, log.last_term, (), server.commit_index)
-        restarted = rules.step(restarted, core.Receive(1 if server.id == 0 else 0, heartbeat)).state
-    return next(differences(rules, server, restarted), None)
+class RestartComparison:
+    """Compares servers with their restarted copies. `standard` has Raft's own rules for the same cluster."""
+
+    def __init__(self, rules: Raft, standard: Raft) -> None:
+        self._rules = rules
+        self._standard = standard
+        one, other = (rules.start(0, core.DurableState(1, None, log)) for log in SAMPLE_LOGS)
+        custom = [name for name in one.__struct_fields__ if name not in core.ServerState.__struct_fields__]
+        self._derived_fields = [name for name in custom if getattr(one, name) != getattr(other, name, None)]
+
+    def stale_fact(self, server: core.ServerState) -> str | None:
+        """Return a fact in which a server differs from its restarted copy, or None if there is none."""
+        restarted = self._rules.start(server.id, core.durable(server))
+        if not any(self._differences(server, replace(restarted, commit_index=server.commit_index))):
+            return None
+        # Some libraries use a configuration only once it is committed. Such a copy must learn of that from a leader.
+        if restarted.commit_index < server.commit_index:
+            log = server.log
+            heartbeat = core.AppendEntries(server.current_term, log.last_index, log.last_term, (), server.commit_index)
+            restarted = self._rules.step(restarted, core.Receive(some_peer(server), heartbeat)).state
+        return next(self._differences(server, restarted), None)
+
+    def _differences(self, server: core.ServerState, restarted: core.ServerState) -> Iterator[str]:
+        for call, actual, expected in self._answers(server, restarted):
+            if actual != expected:
+                answers = f"{LABELS.value(actual)}, but after a restart it would be {LABELS.value(expected)}"
+                yield f"for s{server.id}, the answer of the rule {call} is {answers}"
+        yield from self._stale_fields(server, restarted)
+
+    def _answers(self, server: core.ServerState, restarted: core.ServerState) -> Iterator[tuple[str, object, object]]:
+        """Yield each question about the members, with the answers for the server and for its copy."""
+        rules = self._rules
+        members = rules.configuration(server)
+        yield "configuration()", members, rules.configuration(restarted)
+        # A restarted server is a follower. A leader may use what only it knows, such as a removed server's progress.
+        if server.role is not core.Role.FOLLOWER:
+            return
+        yield "peers()", frozenset(rules.peers(server)), frozenset(rules.peers(restarted))
+        is_committed = rules.is_last_change_committed(server)
+        if is_committed != self._standard.is_last_change_committed(server):
+            yield "is_last_change_committed()", is_committed, rules.is_last_change_committed(restarted)
+        if type(rules).is_quorum is not Raft.is_quorum:  # Raft's rule reads only the configuration
+            for group in groups_among(rules.number_of_ids(members)):
+                call = f"is_quorum({LABELS.value(group)})"
+                yield call, rules.is_quorum(server, group), rules.is_quorum(restarted, group)
+
+    def _stale_fields(self, server: core.ServerState, restarted: core.ServerState) -> Iterator[str]:
+        """Yield the custom fields that differ from the copy's, if that changes how the server campaigns or votes."""
+        shared = [name for name in self._derived_fields if hasattr(server, name) and hasattr(restarted, name)]
+        fresh = {name: getattr(restarted, name) for name in shared if getattr(restarted, name) != getattr(server, name)}
+        if not fresh:
+            return
+        refreshed = replace(server, **fresh)
+        for input in election_inputs(server):
+            actual = reaction(self._rules, server, input)
+            if actual not in (reaction(self._rules, refreshed, input), reaction(self._standard, server, input)):
+                stale = listed([f"{name}={LABELS.value(getattr(server, name))}" for name in fresh])
+                derived = listed([f"{name}={LABELS.value(value)}" for name, value in fresh.items()])
+                activity = "votes" if isinstance(input, core.Receive) else "campaigns"
+                yield f"s{server.id} has {stale}, but a restart would derive {derived}, which changes how it {activity}"
 
 
-def differences(rules: Raft, server: core.ServerState, restarted: core.ServerState) -> Iterator[str]:
-    for rule, arguments in derivations(rules, server):
-        actual = getattr(rules, rule)(server, *arguments)
-        expected = getattr(rules, rule)(restarted, *arguments)
-        if actual != expected:
-            call = f"{rule}({', '.join(map(LABELS.value, arguments))})"
-            answers = f"{LABELS.value(actual)}, but after a restart it would be {LABELS.value(expected)}"
-            yield f"for s{server.id}, the answer of the rule {call} is {answers}"
+def some_peer(server: core.ServerState) -> int:
+    return 1 if server.id == 0 else 0
 
 
-def derivations(rules: Raft, server: core.ServerState) -> Iterator[tuple[str, tuple[Any, ...]]]:
-    """Yield the rules whose answers follow from the log and the commit index, each with its further arguments."""
-    yield "configuration", ()
-    # A restarted server is a follower. A leader may use what only it knows, such as a removed server's progress.
-    if server.role is not core.Role.FOLLOWER:
-        return
-    yield "peers", ()
-    yield "is_last_change_committed", ()
-    if type(rules).is_quorum is not Raft.is_quorum:  # Raft's rule reads only the configuration, so save the many calls
-        servers = range(rules.number_of_ids(rules.configuration(server)))
-        for size in range(1, len(servers) + 1):
-            yield from (("is_quorum", (frozenset(group),)) for group in combinations(servers, size))
+def groups_among(servers: int) -> Iterator[frozenset[int]]:
+    for size in range(1, servers + 1):
+        yield from map(frozenset, combinations(range(servers), size))
+
+
+def election_inputs(server: core.ServerState) -> Iterator[core.Input]:
+    """Yield a timeout, a request for a vote with a log just like the server's, and one with a shorter log."""
+    yield core.ElectionTimeout()
+    log = server.log
+    for last_index in {log.last_index, max(0, log.last_index - 1)}:
+        yield core.Receive(some_peer(server), core.RequestVote(server.current_term + 1, last_index, log.last_term))
+
+
+def reaction(rules: Raft, server: core.ServerState, input: core.Input) -> object:
+    """Return the new term and the messages of a step, without custom fields; or the text of its exception."""
+    step = outcome_of(lambda rules: rules.step(server, input), rules)
+    return step if isinstance(step, str) else (step.state.current_term, frozenset(sends_of(step.outputs)))
