@@ -346,9 +346,9 @@ class Result(BaseResult):
             sampled = f", and in {self.sampled_runs:,} sampled runs" if self.sampled_runs else ""
             return f"all properties are true in every exploration and tour{sampled}"
         if self.sampled_runs:
-            return f"no property is violated, but {self.sampled_runs:,} sampled runs are not a proof"
+            return f"no property is violated in the search, which includes {self.sampled_runs:,} sampled runs"
         if self.counts:
-            return "no property is violated within the bounds; Recovery is sampled, which is not a proof"
+            return "no property is violated within the bounds, where Recovery is sampled"
         return "all properties are true in every behaviour within the bounds"
 
     @property

@@ -8,6 +8,7 @@ import inspect
 import sys
 import sysconfig
 from importlib import import_module
+from inspect import getmembers, isfunction
 from itertools import accumulate
 from pathlib import Path
 from types import ModuleType
@@ -42,7 +43,7 @@ def variant_name(mutant: str | None, rules: str | None) -> str | None:
     """Return the name for the options --mutant and --rules. Raises UsageError for invalid rules."""
     if rules is not None:
         own = import_rules(rules)
-        has_same_methods = all(getattr(own, rule) is method for rule, method in vars(Raft).items() if callable(method))
+        has_same_methods = all(getattr(own, rule) is method for rule, method in getmembers(Raft, isfunction))
         if has_same_methods and timers_of(own) is Timers:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
     return "+".join(filter(None, (mutant, rules))) or None

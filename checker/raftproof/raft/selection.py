@@ -54,7 +54,7 @@ def select_explorations(
     """Return the explorations of the suite with one of these properties and names; an empty list allows any.
 
     The sampled runs are included if the rules are changed, or if they are named. Raises UsageError for an unknown name,
-    or if no exploration is left.
+    or for a property that none of the explorations checks.
     """
     available = [*SUITE, *SAMPLED] if has_changed_rules or names else SUITE
     known = [each.name for each in available]
@@ -63,6 +63,7 @@ def select_explorations(
             raise unknown_name("exploration", name, known, "raftproof check --list prints all names")
     named = [each for each in available if each.name in names or not names]
     chosen = [each for each in named if not properties or {*each.properties, *each.must_reach} & {*properties}]
-    if not chosen:
-        raise UsageError(f"none of these explorations checks {', '.join(properties)}: see raftproof check --list")
+    checked = {name for exploration in chosen for name in (*exploration.properties, *exploration.must_reach)}
+    if unchecked := [name for name in properties if name not in checked]:
+        raise UsageError(f"none of these explorations checks {', '.join(unchecked)}: see raftproof check --list")
     return chosen

@@ -89,7 +89,7 @@ def _exploration_explanation(result: Result) -> str:
         explanation = f"all properties are true within the state constraint {result.state_constraint}"
         return f"{explanation}; behaviours beyond it were not explored"
     if conclusion.is_positive:
-        return conclusion.claim
+        return conclusion.claim if result.verdict == "holds" else f"{conclusion.claim}; this is not a proof"
     if result.verdict == "vacuous" and all(checked.verdict != "missing" for checked in result.properties):
         return "no property is violated, but the check shows nothing (see the warning)"
     return EXPLANATIONS[result.verdict]

@@ -87,7 +87,8 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
             3,
             ["INCONCLUSIVE: writes may not resume if s1 has missed a write", "add --leader 0"],
         ),
-        ("--servers 4 --links 1-2,1-3 --down 0 --pre-vote --leader 0", 0, ["AVAILABLE", "If s1 has missed a write"]),
+        ("--servers 4 --links 1-2,1-3 --down 0 --pre-vote --leader 0", 3, ["INCONCLUSIVE", "add --stale none"]),
+        ("--servers 4 --links 1-2,1-3 --down 0 --pre-vote --stale none", 0, ["AVAILABLE", "If s1 has missed a write"]),
         ("--cut 0-2 --max-seconds 0", 3, ["INCONCLUSIVE"]),
     ],
 )

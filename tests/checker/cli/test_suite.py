@@ -190,6 +190,7 @@ def test_figure_8_is_told_to_its_end(capsys: Capture) -> None:
     [
         ("--exploration election", "did you mean 'elections'"),
         ("--exploration elections --servers 2", "cannot be combined with bounds"),
+        ("--exploration elections --property election-safety --property recovery", "explorations checks Recovery:"),
         ("--exploration elections --property availability", "none of these explorations checks Availability"),
     ],
 )

@@ -43,11 +43,13 @@ def test_the_report_calls_the_runs_sampled(monkeypatch: pytest.MonkeyPatch, caps
     monkeypatch.setattr("raftproof.raft.selection.SAMPLED", [SAMPLED[0]._replace(seeds=range(5, 7))])
     code, out, _ = run(["check", "--exploration", SAMPLED[0].name, "--workers", "1"], capsys)
     assert code == 0
-    assert "NOT VIOLATED: no property is violated, but 2 sampled runs are not a proof." in out
+    assert "NOT VIOLATED" in out
+    assert "2 sampled runs; this is not a proof." in " ".join(out.split())
 
 
-def test_a_limit_makes_the_runs_inconclusive() -> None:
-    assert sample(None, range(5, 9), max_states=1).verdict == "inconclusive"
+@pytest.mark.parametrize("limit", ["max_states", "max_depth"])
+def test_a_limit_makes_the_runs_inconclusive(limit: str) -> None:
+    assert sample(None, range(5, 9), **{limit: 1}).verdict == "inconclusive"
 
 
 def test_a_sampled_liveness_violation_is_shrunk_and_replays() -> None:

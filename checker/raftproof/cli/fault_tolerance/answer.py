@@ -102,8 +102,10 @@ class FaultAnswer(BaseResult):
 
     scenario: FaultScenario
     variant: str | None
-    is_start_given: bool = False
-    """Whether the user has chosen the leader or the stale logs. Otherwise the question is about any start."""
+    is_leader_given: bool = False
+    """Whether the user has chosen the first leader. Otherwise the question is about any leader."""
+    are_logs_given: bool = False
+    """Whether the user has chosen the stale logs. Otherwise the question includes any one stale log."""
     settings: list[SettingAnswer] = field(default_factory=list)
     connected_quorum: Sequence[int] | None = None
     possible_leaders: Sequence[int] | None = None
@@ -113,7 +115,7 @@ class FaultAnswer(BaseResult):
 
     @property
     def conclusion(self) -> Conclusion:
-        claim = "writes continue or resume under the fault"
+        claim = self._claim(self.is_leader_given, self.are_logs_given)
         forecasts = [setting.forecast for setting in self.settings]
         if self.error or self.violation or not all(forecast.recovers for forecast in forecasts):
             return Conclusion(claim, "violated")
@@ -122,18 +124,28 @@ class FaultAnswer(BaseResult):
         if self.limit:
             return conclusion.with_open(f"the answer is not complete ({self.limit})")
         if conditions := list(conditions_of(self._failing_starts, self.scenario)):
-            partial_claim = f"{claim}, if s{self.scenario.leader} leads and no log is stale"
-            conclusion = replace(conclusion, partial_claim=partial_claim)
+            conclusion = replace(conclusion, partial_claim=self._claim(names_leader=True, names_logs=True))
             return conclusion.with_open(*(f"writes may not resume if {condition}" for condition in conditions))
         return conclusion
+
+    def _claim(self, names_leader: bool, names_logs: bool) -> str:
+        start = [f"s{self.scenario.leader} leads"] if names_leader else []
+        if names_logs:
+            stale = self.scenario.stale
+            start.append(f"only {server_names(stale)} missed a write" if stale else "no log is stale")
+        claim = "writes continue or resume under the fault"
+        return f"{claim}, which begins while {listed(start)}" if start else claim
 
     @property
     def _failing_starts(self) -> list[FaultScenario]:
         """The starts that the question includes, and from which the same fault stops writes."""
-        if self.is_start_given:
-            return []
         failing = [other.scenario for setting in self.settings for other in setting.alternatives if not other.recovers]
-        return [start for start in dict.fromkeys(failing) if start.fault == self.scenario.fault]
+        return [start for start in dict.fromkeys(failing) if self._asks_about(start)]
+
+    def _asks_about(self, start: FaultScenario) -> bool:
+        if start.fault != self.scenario.fault:
+            return False
+        return not (self.is_leader_given if start.leader != self.scenario.leader else self.are_logs_given)
 
 
 def find_answer(
@@ -203,7 +215,9 @@ def first_line(answer: FaultAnswer) -> str:
         conditions = "; ".join(answer.conclusion.open_conditions)
         if answer.limit:
             return f"INCONCLUSIVE{subject}: {'; '.join([conditions, *clauses])}."
-        advice = f"To ask only about the start below, add --leader {answer.scenario.leader}."
+        options = [] if answer.is_leader_given else [f"--leader {answer.scenario.leader}"]
+        options += [] if answer.are_logs_given else ["--stale none"]
+        advice = f"To ask only about the start below, add {' '.join(options)}."
         return f"INCONCLUSIVE{subject}: {conditions}. {advice}"
     first, *others = answer.settings
     if others and first.summary == others[0].summary:

@@ -40,6 +40,7 @@ PAUSE = FAULT.option(
     "Pause servers periodically. For example, 1,2:0.7/2 pauses s1 and s2 for 0.7 election timeouts, once every 2 "
     "election timeouts.",
 )
+STALE = FAULT.option("SERVERS", "Servers whose logs lack the latest write when the fault begins, or 'none'.")
 RUN_COUNT = FAULT.option(
     "N",
     "The number of random runs for estimating when writes resume. [default: between 20 and 200, depending on how long "
@@ -63,9 +64,7 @@ def fault_tolerance(
     ] = None,
     pause: Annotated[str | None, PAUSE] = None,
     leader: Annotated[str | None, FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")] = None,
-    stale: Annotated[
-        list[str] | None, FAULT.option("SERVERS", "Servers whose logs lack the latest write when the fault begins.")
-    ] = None,
+    stale: Annotated[list[str] | None, STALE] = None,
     runs: Annotated[int | None, RUN_COUNT] = None,
     max_servers: Annotated[int | None, MAX_SERVERS] = None,
     changes: Annotated[
@@ -84,8 +83,8 @@ def fault_tolerance(
 
     If you give a fault with --cut, --links, --down or --pause, the command runs the Raft implementation and its timers
     under that fault. The answer is usually exact if at most three servers are up. Otherwise, it is estimated from
-    random runs, and the report says so. Unless you choose a start with --leader or --stale, writes must also resume if
-    another server leads or a log is stale when the fault begins.
+    random runs, and the report says so. Writes must also resume if another server leads when the fault begins, unless
+    you give --leader, and if a log is stale, unless you give --stale.
 
     If you specify no fault, the command explores all states of a cluster within small bounds. In each state, it stops
     some servers permanently and tests whether the others can still commit a write. The result is a table of how many
@@ -116,7 +115,7 @@ def fault_tolerance(
     reject_options(f"cannot be combined with {FAULT_OPTIONS}", max_servers=max_servers, changes=changes or None)
     o.require_range("--runs", runs, 1)
     scenario = parse_scenario(servers, join(cut), join(links), join(down), pause, leader, join(stale))
-    answer = FaultAnswer(scenario, variant, is_start_given=bool(leader or stale))
+    answer = FaultAnswer(scenario, variant, is_leader_given=leader is not None, are_logs_given=bool(stale))
     return print_answer(answer, pre_vote, runs, max_seconds, picture, json, verbose)
 
 

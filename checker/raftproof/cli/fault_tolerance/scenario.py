@@ -40,7 +40,7 @@ def parse_scenario(
             raise UsageError(f"invalid --pause {pause!r}: s{min(both)} is down, so it cannot pause")
         fault = fault._replace(pausing=pausing, pause=rhythm)
     first_leader = 0 if leader is None else o.parse_server("--leader", leader, names)
-    behind = parse_servers("--stale", stale, names)
+    behind = parse_servers("--stale", None if stale == "none" else stale, names)
     if first_leader in behind:
         raise UsageError(f"invalid --stale {stale!r}: s{first_leader} leads, so it has every write; change --leader")
     return FaultScenario(len(names), fault, first_leader, behind)

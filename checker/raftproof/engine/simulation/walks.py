@@ -26,6 +26,7 @@ from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.actions import starting_in, state_constraint_name, variables_of
 from raftproof.model.properties import RAISED
 from raftproof.verdict import BaseResult, Conclusion
+from raftproof.wording import counted
 
 STEPS_PER_BUDGET_CHECK = 64
 
@@ -129,7 +130,7 @@ class Simulation(BaseResult):
     @property
     def conclusion(self) -> Conclusion:
         """Whether the walks have violated a property, and what remains open."""
-        claim = "no property is violated in the requested walks"
+        claim = f"no checked property is violated in {counted(self.walks, 'random walk')}"
         if self.walk is not None:
             return Conclusion(claim, "violated")
         conclusion = Conclusion(claim, "deviates" if self.deviation else "not violated")

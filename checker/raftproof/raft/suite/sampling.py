@@ -10,13 +10,13 @@ enough to interact. The seeds are fixed and the work is counted in events, so th
 
 import gc
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
-from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits
+from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
 from raftproof.engine import Result
 from raftproof.engine.case_split import Case
 from raftproof.engine.counterexamples import counterexample, explained
@@ -219,7 +219,7 @@ class SampledCheck(RaftCheck):
     def explore(self, case: Case, **options: Any) -> Result:
         """Take the runs up to the first violation or deviation."""
         rules = self.rules()
-        limits = SearchLimits(options.get("max_states"), None, options.get("max_seconds"), options.get("max_memory"))
+        limits = SearchLimits(**{limit.name: options.get(limit.name) for limit in fields(SearchLimits)})
         budget = Budget(limits, None)
         result = blank_result(mode="sampled", complete=True)
         try:
@@ -232,6 +232,8 @@ class SampledCheck(RaftCheck):
                 if run.violated:
                     result = self._with_violation(result, run, run.violated, rules)
                     break
+                if limits.max_depth is not None and depth > limits.max_depth:
+                    raise LimitError(Limit.at(LimitKind.DEPTH, limits.max_depth))
         except LimitError as error:
             result = replace(result, complete=False, limit=error.limit)
         except KeyboardInterrupt:

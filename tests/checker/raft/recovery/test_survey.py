@@ -88,7 +88,7 @@ def test_the_verdict_counts_exact_and_sampled_cases(tmp_path: Path, capsys: pyte
     assert main([*TWO_SERVERS, "--property", "recovery", "--rules", f"{__name__}:Patient", "--json", str(report)]) == 0
     out, err = capsys.readouterr()
     counts = json.loads(report.read_text(encoding="utf-8"))["counts"]
-    assert "NOT VIOLATED: no property is violated within the bounds; Recovery is sampled" in " ".join(out.split())
+    assert "NOT VIOLATED: no property is violated within the bounds, where Recovery is sampled" in " ".join(out.split())
     assert f"{counts['exact_cases']} fault scenarios checked exhaustively" in out
     assert f"{counts['sampled_cases']} more by random runs" in out
     assert "overrides no method" not in err
