@@ -219,10 +219,12 @@ OPEN_CONDITIONS = {
     "an error (\\x07)": [members(), status(1, 2, 3, errors=["\a"])],
     "m3 passed one check and failed another": [members(), health(1, 2, 3), NO_STATUS],
     "names no endpoint that has failed": [members(), b"\nError: unhealthy cluster"],
-    "the command `endpoint health`, but no result": [members(), b"\n$ etcdctl endpoint health --cluster"],
-    "a failed request, but no result": [members(), {"level": "warn", "msg": "retrying of unary invoker failed"}],
+    "`endpoint health`, but not its result": [members(), status(1, 2, 3), b"\n$ etcdctl endpoint health --cluster"],
+    "`endpoint status`, but not its result": [members(), b"\n$ etcdctl endpoint status"],
+    "a failed request, but no check": [members(), {"level": "warn", "msg": "retrying of unary invoker failed"}],
+    "m1, m2 and m3 must still store": [members(), status(1, 2, 3, raftIndex=9_000, raftAppliedIndex=9)],
     "has an active alarm (CORRUPT)": [members(), {"alarms": [{"memberID": 1, "alarm": 2}]}],
-    "the log of m3 is more than 5,000 entries behind": [members(), status(1, 2, raftIndex=9_000), status(3)],
+    "m3 must still store or apply more than 5,000 entries": [members(), status(1, 2, raftIndex=9_000), status(3)],
     "run on the same node (h9)": [{"members": [on_host_9(member) for member in members()["members"]]}],
     "the node of m1 is not Ready": [members(), health(1, 2, 3), node("m1", {}, ready="False")],
 }
@@ -245,6 +247,7 @@ def test_an_open_condition_is_in_every_form_of_the_verdict(condition: str, quest
     [
         ("--servers -", [members(), health(1, 2, 3), status(1, 2, 3)], 0),
         ("--servers -", [members(), health(1, 2, 3), status(2)], 0),
+        ("--servers -", [members(), status(1, 2, 3), status(1, 2, 3, raftIndex=9_000)], 0),
         ("--servers -", [members(5), status(1, 2, 4, 5), NO_STATUS], 0),
         ("--servers -", [members(5), health(1, 2, 3, 4), health(5, error="timeout"), status(5, leader=0)], 0),
         ("--servers - --down m1", [members(5), status(1, 2, 3, 4, 5)], 0),

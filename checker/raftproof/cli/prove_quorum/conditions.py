@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
+from operator import attrgetter
 
 from raftproof.cli.prove_quorum.documents import ZONE_LABEL, ClusterDocuments
 from raftproof.cli.prove_quorum.inventory import Inventory, InventoryServer, parse_address
@@ -28,6 +29,7 @@ def find_conditions(inventory: Inventory, down: Collection[str]) -> tuple[Cluste
         *health_conditions(inventory, voters),
         *alarm_conditions(inventory.documents),
         *leader_conditions(inventory, voters),
+        *lag_conditions(voters),
         *node_conditions(voters),
     )
     return tuple(condition._replace(clause=printable(condition.clause)) for condition in conditions)
@@ -92,11 +94,36 @@ def health_conditions(inventory: Inventory, voters: Sequence[InventoryServer]) -
     elif documents.failure_line and not (documents.status_failures or has_failed_check):
         clause = f"the input says '{documents.failure_line}', but names no endpoint that has failed"
         yield ClusterCondition(clause, CHECK_ALL_MEMBERS)
-    elif documents.sign_of_check and not documents.has_checks:
-        clause = f"the input contains {documents.sign_of_check}, but no result of a check"
-        yield ClusterCondition(clause, CHECK_ALL_MEMBERS)
+    elif clause := lost_result(documents):
+        yield ClusterCondition(clause, "Repeat the command with 2>&1, and pass its whole output.")
     if unstable := [server for server in voters if server.has_conflicting_checks]:
         yield ClusterCondition(f"{names_of(unstable)} passed one check and failed another", CHECK_ALL_MEMBERS)
+
+
+def lost_result(documents: ClusterDocuments) -> str:
+    """Return a clause about a check that was run but whose result is missing, or "" if there is none."""
+    signs = documents.signs_of_checks
+    if "health" in signs and not documents.health:
+        return "the input contains the command `endpoint health`, but not its result"
+    if "status" in signs and not (documents.endpoint_statuses or documents.status_failures):
+        return "the input contains the command `endpoint status`, but not its result"
+    if "warning" in signs and not documents.status_failures and all(check.health for check in documents.health):
+        return "the input contains a warning about a failed request, but no check that has failed"
+    return ""
+
+
+def lag_conditions(voters: Sequence[InventoryServer]) -> Iterator[ClusterCondition]:
+    """Yield the voters that are far behind. Of several statuses of one server, the most advanced counts."""
+    latest = {server.name: max(server.statuses, key=attrgetter("index")) for server in voters if server.statuses}
+    least_index = max((status.index for status in latest.values()), default=0) - MAX_LAG_ENTRIES
+    lagging = [
+        name
+        for name, status in latest.items()
+        if status.index < least_index or (status.applied_index or status.index) < status.index - MAX_LAG_ENTRIES
+    ]
+    if lagging:
+        clause = f"{listed(lagging)} must still store or apply more than {MAX_LAG_ENTRIES:,} entries"
+        yield ClusterCondition(clause, CHECK_AGAIN)
 
 
 def alarm_conditions(documents: ClusterDocuments) -> Iterator[ClusterCondition]:
@@ -118,10 +145,6 @@ def leader_conditions(inventory: Inventory, voters: Sequence[InventoryServer]) -
         yield ClusterCondition(f"the leader {names_of(failed)} counts as down", CHECK_AGAIN)
     elif statuses and all(server.statuses for server in running) and not any(server.is_leader for server in running):
         yield ClusterCondition("no running voter reports that it is the leader", CHECK_AGAIN)
-    least_index = max((status.index for status in statuses), default=0) - MAX_LAG_ENTRIES
-    if lagging := [server for server in voters if any(status.index < least_index for status in server.statuses)]:
-        clause = f"the log of {names_of(lagging)} is more than {MAX_LAG_ENTRIES:,} entries behind"
-        yield ClusterCondition(clause, CHECK_AGAIN)
     if errors := sorted({error for status in statuses for error in status.other_errors}):
         yield ClusterCondition(f"the status reports an error ({listed_briefly(errors)})", CHECK_AGAIN)
 

@@ -115,6 +115,7 @@ class MemberStatus(msgspec.Struct, rename="camel"):
     leader: int | str | None = 0
     term: int | str = msgspec.field(name="raftTerm", default=0)
     index: int = msgspec.field(name="raftIndex", default=0)
+    applied_index: int | None = msgspec.field(name="raftAppliedIndex", default=None)
     is_learner: bool = False
     errors: list[str] = []
 
@@ -213,7 +214,8 @@ class ClusterDocuments:
         status_failures: The endpoints that did not answer `endpoint status`.
         alarm_lines: The output of `alarm list`.
         failure_line: A message such as "Error: unhealthy cluster", which says that a check has failed, but not where.
-        sign_of_check: Evidence that a check was run, such as its command line. The output may still be missing.
+        signs_of_checks: Evidence that a check was run, whose output may be missing: "health" or "status" for the
+            command line, and "warning" for a log line about a failed request.
     """
 
     members: list[ListedMember] = field(default_factory=list)
@@ -224,7 +226,7 @@ class ClusterDocuments:
     nodes: dict[str, KubernetesNode] = field(default_factory=dict)
     alarm_lines: list[str] = field(default_factory=list)
     failure_line: str = ""
-    sign_of_check: str = ""
+    signs_of_checks: set[str] = field(default_factory=set)
 
     @property
     def statuses(self) -> list[MemberStatus]:
@@ -301,7 +303,7 @@ class ClusterDocuments:
             case {"failureLine": str(line)}:
                 self.failure_line = line
             case {"signOfCheck": str(sign)}:
-                self.sign_of_check = sign
+                self.signs_of_checks.add(sign)
             case _:
                 raise ValueError(f"unknown kind of JSON document; {EXPECTED}")
 

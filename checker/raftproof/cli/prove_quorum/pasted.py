@@ -82,6 +82,9 @@ class TableRow(dict[str, str]):
     def boolean(self, column: str) -> bool:
         return self.matching(column, "true|false", "true or false") == "true"
 
+    def number(self, column: str) -> int:
+        return int(self.matching(column, "[0-9]{1,20}", "a number"))
+
     def urls(self, column: str) -> list[str]:
         return re.findall("[^,]+", self.matching(column, "[!-~]*", "URLs"))
 
@@ -108,8 +111,9 @@ def convert_status(row: TableRow) -> dict[str, Any]:
         "version": row["version"],
         "leader": row.member_id if row.boolean("is leader") else None,
         "isLearner": "is learner" in row and row.boolean("is learner"),
-        "raftTerm": int(row.matching("raft term", "[0-9]{1,20}", "a number")),
-        "raftIndex": int(row.matching("raft index", "[0-9]{1,20}", "a number")),
+        "raftTerm": row.number("raft term"),
+        "raftIndex": row.number("raft index"),
+        "raftAppliedIndex": row.number("raft applied index") if "raft applied index" in row else None,
         "errors": [row["errors"]] if row.get("errors") else [],
     }
     return {"Endpoint": row.endpoint, "Status": status}
@@ -171,7 +175,7 @@ class PastedText:
                 if not (isinstance(document, dict) and {"level", "msg"} <= document.keys()):
                     yield document
                 elif document["msg"] == FAILED_REQUEST:
-                    yield {"signOfCheck": "a warning about a failed request"}
+                    yield {"signOfCheck": "warning"}
             elif line.startswith(("+-", "|")):
                 yield from self._read_table()
             elif MEMBER_ROW.match(line):
@@ -226,8 +230,7 @@ class PastedText:
             raise ValueError(
                 f"the command in line {number} filters the members with {pipe[1]}; expected the whole list"
             )
-        if check := CHECK_COMMAND.search(" ".join(lines)):
-            yield {"signOfCheck": f"the command `endpoint {check[1]}`"}
+        yield from ({"signOfCheck": check} for check in CHECK_COMMAND.findall(" ".join(lines)))
 
     def _read_members(self) -> object:
         rows: list[TableRow] = []
