@@ -106,8 +106,26 @@ class AsksItsLeaderLast(Raft):
         return tuple(sorted(super().peers(state), key=lambda peer: peer == state.leader_id))
 
 
-@pytest.mark.parametrize("variant", [IsCautiousAfterARestart, AsksItsLeaderLast])
-def test_caution_and_order_are_no_stale_facts(variant: type[Raft]) -> None:
+class WaitsOnceAfterItsFirstBoot(IsCautiousAfterARestart):
+    def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
+        return replace(super().start(server, disk), boot_index=0 if disk.log.last_index else -1)
+
+    def handle_election_timeout(self, state: Any) -> core.Step:
+        if state.boot_index:
+            return core.Step(replace(state, boot_index=0))
+        return super().handle_election_timeout(state)
+
+
+class RefusesUnexpectedDisks(Raft):
+    def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
+        assert not disk.log.changes
+        return super().start(server, disk)
+
+
+@pytest.mark.parametrize(
+    "variant", [IsCautiousAfterARestart, AsksItsLeaderLast, WaitsOnceAfterItsFirstBoot, RefusesUnexpectedDisks]
+)
+def test_harmless_differences_are_no_stale_facts(variant: type[Raft]) -> None:
     rules = variant(3)
     entry = core.AppendEntries(1, 0, 0, (core.Entry(1, None),))
     assert stale_fact(rules, rules.step(rules.start(0), core.Receive(1, entry)).state) is None

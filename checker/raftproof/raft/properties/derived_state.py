@@ -14,12 +14,14 @@ standard rules is never blamed.
 """
 
 import dataclasses
+from collections import defaultdict
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import cache
 from itertools import combinations
 from operator import attrgetter
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -29,15 +31,27 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import sends_of
 from raftproof.raft.properties.changed_rules import outcome_of
+from raftproof.raft.rounds import MAX_TIMEOUTS
 from raftproof.wording import listed
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 LABELS = RaftLabels()
 
-WITHOUT_S0 = core.Configuration(voters=frozenset({1}), removed=frozenset({0}))
+S0 = frozenset({0})
+S1 = frozenset({1})
 
-SAMPLE_LOGS = (core.Log(), core.Log().extended((core.Entry(1, None, WITHOUT_S0),)))
-"""These logs differ in their length, their last term and their members, so any fact derived from a log differs too."""
+SAMPLE_CONFIGURATIONS = (
+    core.Configuration(voters=S1, removed=S0),
+    core.Configuration(voters=S1, learners=S0),
+    core.Configuration(voters=S1, outgoing=S0),
+)
+
+SAMPLE_LOGS = (
+    core.Log(),
+    core.Log((), core.Snapshot(1, 1, b"")),
+    *(core.Log().extended((core.Entry(1, None, members),)) for members in SAMPLE_CONFIGURATIONS),
+)
+"""A custom field counts as derived from the log if `start` gives it different values for some of these logs of s0."""
 
 
 def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
@@ -71,9 +85,7 @@ class RestartComparison:
     def __init__(self, rules: Raft, standard: Raft) -> None:
         self._rules = rules
         self._standard = standard
-        one, other = (rules.start(0, core.DurableState(1, None, log)) for log in SAMPLE_LOGS)
-        custom = [name for name in one.__struct_fields__ if name not in core.ServerState.__struct_fields__]
-        self._derived_fields = [name for name in custom if getattr(one, name) != getattr(other, name, None)]
+        self._derived_fields = derived_fields(rules)
 
     def stale_fact(self, server: core.ServerState) -> str | None:
         """Return a fact in which a server differs from its restarted copy, or None if there is none."""
@@ -127,6 +139,16 @@ class RestartComparison:
                 yield f"s{server.id} has {stale}, but a restart would derive {derived}, which changes how it {activity}"
 
 
+def derived_fields(rules: Raft) -> list[str]:
+    """Return the custom fields that `start` computes from the log."""
+    values = defaultdict(set)
+    for log in SAMPLE_LOGS:
+        with suppress(Exception):  # the log is invented, so the rules may refuse it
+            for name, value in asdict(rules.start(0, core.DurableState(1, None, log))).items():
+                values[name].add(value)
+    return [name for name, seen in values.items() if len(seen) > 1 and name not in core.ServerState.__struct_fields__]
+
+
 def some_peer(server: core.ServerState) -> int:
     return 1 if server.id == 0 else 0
 
@@ -145,6 +167,18 @@ def election_inputs(server: core.ServerState) -> Iterator[core.Input]:
 
 
 def reaction(rules: Raft, server: core.ServerState, input: core.Input) -> object:
-    """Return the new term and the messages of a step, without custom fields; or the text of its exception."""
-    step = outcome_of(lambda rules: rules.step(server, input), rules)
+    """Return the new term and the messages of a step, without custom fields; or the text of its exception.
+
+    A timeout is repeated until it has one of these effects, because rules may let some timeouts pass.
+    """
+
+    def take_step(rules: Raft) -> core.Step:
+        step = rules.step(server, input)
+        for _ in range(MAX_TIMEOUTS if isinstance(input, core.ElectionTimeout) else 0):
+            if sends_of(step.outputs) or step.state.current_term != server.current_term:
+                break
+            step = rules.step(step.state, input)
+        return step
+
+    step = outcome_of(take_step, rules)
     return step if isinstance(step, str) else (step.state.current_term, frozenset(sends_of(step.outputs)))
