@@ -6,6 +6,7 @@ from typing import Any, Literal, NamedTuple
 from raftproof.budget import Limit, LimitKind
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
 from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.wording import counted
 
 Arc = tuple[str, int, int]
 """A move from one line of source code to another: the module and the two line numbers."""
@@ -342,11 +343,12 @@ class Result(BaseResult):
 
     @property
     def _claim(self) -> str:
+        runs = counted(self.sampled_runs, "sampled run")
         if self.has_tour:
-            sampled = f", and in {self.sampled_runs:,} sampled runs" if self.sampled_runs else ""
+            sampled = f", and in {runs}" if self.sampled_runs else ""
             return f"all properties are true in every exploration and tour{sampled}"
         if self.sampled_runs:
-            return f"no property is violated in the search, which includes {self.sampled_runs:,} sampled runs"
+            return f"no property is violated in the search, which includes {runs}"
         if self.counts:
             return "no property is violated within the bounds, where Recovery is sampled"
         return "all properties are true in every behaviour within the bounds"

@@ -135,6 +135,7 @@ def judge_history(
     """
     start = time.monotonic()
     require_names(format, model)
+    allow = [allow] if isinstance(allow, str) else allow
     for name in allow:
         if name not in DOUBT_NAMES:
             raise unknown_name("name for --allow", name, DOUBT_NAMES)

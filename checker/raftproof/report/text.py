@@ -84,7 +84,9 @@ def _exploration_explanation(result: Result) -> str:
         return "a limit was reached before everything was explored"
     if conclusion.open_conditions:
         first, *others = conclusion.open_conditions
-        return f"{first} (and {counted(len(others), 'similar condition')})" if others else first
+        more = f" (and {counted(len(others), 'similar condition')})" if others else ""
+        deviation = "the specification forbids a step, and " if result.deviation else ""
+        return f"{deviation}{first}{more}"
     if conclusion.is_positive and result.cut_off:
         explanation = f"all properties are true within the state constraint {result.state_constraint}"
         return f"{explanation}; behaviours beyond it were not explored"

@@ -62,7 +62,7 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
         ("--servers 1 --pause 0:0.1/1", 0, ["AVAILABLE: writes continue, but may wait"]),
         ("--down 1,2", 1, ["UNAVAILABLE: writes never resume", "No server has two-way links to a quorum"]),
         (
-            "--servers 5 --links 1-0,1-2,1-3 --pre-vote",
+            "--servers 5 --links 1-0,1-2,1-3 --pre-vote --leader 0",
             0,
             ["AVAILABLE", "reaches s1, writes do not resume", "The verdict is based on random runs"],
         ),
@@ -89,6 +89,7 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
         ),
         ("--servers 4 --links 1-2,1-3 --down 0 --pre-vote --leader 0", 3, ["INCONCLUSIVE", "add --stale none"]),
         ("--servers 4 --links 1-2,1-3 --down 0 --pre-vote --stale none", 0, ["AVAILABLE", "If s1 has missed a write"]),
+        ("--servers 4 --links 0-2,0-3 --pre-vote", 3, ["INCONCLUSIVE", "starts as leader while s0 has missed a write"]),
         ("--cut 0-2 --max-seconds 0", 3, ["INCONCLUSIVE"]),
     ],
 )

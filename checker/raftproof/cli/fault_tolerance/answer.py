@@ -105,7 +105,7 @@ class FaultAnswer(BaseResult):
     is_leader_given: bool = False
     """Whether the user has chosen the first leader. Otherwise the question is about any leader."""
     are_logs_given: bool = False
-    """Whether the user has chosen the stale logs. Otherwise the question includes any one stale log."""
+    """Whether the user has chosen the stale logs. Otherwise the question includes starts with stale logs."""
     settings: list[SettingAnswer] = field(default_factory=list)
     connected_quorum: Sequence[int] | None = None
     possible_leaders: Sequence[int] | None = None
@@ -130,9 +130,7 @@ class FaultAnswer(BaseResult):
 
     def _claim(self, names_leader: bool, names_logs: bool) -> str:
         start = [f"s{self.scenario.leader} leads"] if names_leader else []
-        if names_logs:
-            stale = self.scenario.stale
-            start.append(f"only {server_names(stale)} missed a write" if stale else "no log is stale")
+        start += [stale_text(self.scenario.stale)] if names_logs else []
         claim = "writes continue or resume under the fault"
         return f"{claim}, which begins while {listed(start)}" if start else claim
 
@@ -143,9 +141,9 @@ class FaultAnswer(BaseResult):
         return [start for start in dict.fromkeys(failing) if self._asks_about(start)]
 
     def _asks_about(self, start: FaultScenario) -> bool:
-        if start.fault != self.scenario.fault:
-            return False
-        return not (self.is_leader_given if start.leader != self.scenario.leader else self.are_logs_given)
+        fits_leader = start.leader == self.scenario.leader or not self.is_leader_given
+        fits_logs = start.stale == self.scenario.stale or not self.are_logs_given
+        return start.fault == self.scenario.fault and fits_leader and fits_logs
 
 
 def find_answer(
@@ -305,14 +303,28 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
 
 
 def conditions_of(starts: Sequence[FaultScenario], given: FaultScenario) -> Iterator[str]:
-    if leaders := [start.leader for start in starts if start.leader != given.leader]:
+    """Yield clauses that say how some starts differ from the given start. Similar starts share a clause."""
+    simple = [start for start in starts if start in given.alternatives()]
+    if leaders := [start.leader for start in simple if start.leader != given.leader]:
         yield f"{any_of(leaders)} starts as leader"
-    if stale := [server for start in starts if start.fault == given.fault for server in start.stale - given.stale]:
+    if stale := [server for start in simple for server in start.stale - given.stale]:
         yield f"{any_of(stale)} has {'also ' if given.stale else ''}missed a write"
+    leaders_by_stale = defaultdict(list)
+    for start in starts:
+        if start.fault == given.fault and start not in (given, *simple):
+            leaders_by_stale[start.stale].append(start.leader)
+    for stale_logs, leaders in leaders_by_stale.items():
+        yield f"{any_of(leaders)} starts as leader while {stale_text(stale_logs)}"
     for stale_logs in dict.fromkeys(start.stale for start in starts if start.fault != given.fault):
         yield f"s{given.leader} fails before its latest write reaches {server_names(stale_logs)}"
-    if any(start.stale < given.stale for start in starts):
+    if any(start.stale < given.stale for start in simple):
         yield "no log is stale"
+
+
+def stale_text(stale: frozenset[int]) -> str:
+    if not stale:
+        return "no log is stale"
+    return f"{server_names(stale)} {'has' if len(stale) == 1 else 'have'} missed a write"
 
 
 def has_changed_timers(answer: FaultAnswer) -> bool:

@@ -273,7 +273,19 @@ class Forecaster:
             others += [failed._replace(stale=scenario.stale | {server}) for server in sorted(repaired)]
         watched = RUNS_PER_ALTERNATIVE if any(run.outages for run in forecast.runs) else 0
         forecasts = [self.sample(other, RUNS_PER_ALTERNATIVE, watched) for other in others]
-        return [other for other in forecasts if other.scenario.fault == scenario.fault or not other.recovers]
+        alternatives = [other for other in forecasts if other.scenario.fault == scenario.fault or not other.recovers]
+        if forecast.recovers and not self.connected_quorum(scenario):
+            hardest = [self.sample(start, RUNS_PER_ALTERNATIVE, watched) for start in self._hardest_starts(scenario)]
+            alternatives += [other for other in hardest if not other.recovers]
+        return alternatives
+
+    def _hardest_starts(self, scenario: FaultScenario) -> Iterator[FaultScenario]:
+        """Yield for each first leader the start in which every other server that could lead has a stale log."""
+        known = {scenario, *scenario.alternatives()}
+        for leader in range(scenario.servers):
+            stale = frozenset(self.possible_leaders(scenario)) - {leader}
+            if (start := scenario._replace(leader=leader, stale=stale)) not in known:
+                yield start
 
     def possible_leaders(self, scenario: FaultScenario) -> list[int]:
         """Return the servers that have two-way links to a quorum, which Omni-Paxos calls quorum-connected."""
