@@ -38,7 +38,7 @@ def assert_replays(result: Result, variant: str) -> None:
     bounds = Bounds.from_dict(result.bounds)
     found = result.counterexample
     semantics = Semantics(raft_system(bounds, variant_named(variant)))
-    violated = [checked for checked in safety(bounds) if checked.name == found.violated]
+    violated = [checked for checked in safety(bounds, variant_named(variant)) if checked.name == found.violated]
     assert first_violation(semantics, violated, execute(semantics, found.events)) == (found.length, found.violated)
 
 

@@ -61,7 +61,9 @@ def impossible_variants(event: Event) -> Iterator[tuple[str, Event]]:
 def check_recording(events: list[Event], directory: Path, features: Collection[str]) -> None:
     judgement = judge_events(events, directory, [name for feature, name in GUESSES.items() if feature in features])
     assert judgement.is_accepted, str(judgement)
-    places = list(range(7, len(events)))  # the bootstrap of the first server may name any members
+    # The bootstrap of the first server may name any members. With goroutines, other events can come before its end.
+    first_election = next(place for place, event in enumerate(events) if event["name"] == "BecomeCandidate")
+    places = list(range(max(7, first_election) if "node" in features else 7, len(events)))
     random.Random(0).shuffle(places)
     chosen = {kind: (place, wrong) for place in places for kind, wrong in impossible_variants(events[place])}
     assert chosen
