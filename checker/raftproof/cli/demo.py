@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import typer
 
+from raftimpl.core.raft import Raft
 from raftproof.adapter.api import judge_adapter
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli import options as o
@@ -113,7 +114,7 @@ def check_cluster() -> Section:
     lines = []
     for bounds in CLUSTERS:
         system = replace(raft_system(bounds), audit=needs_full_audit(None))
-        result = run_check(system, raft_properties(bounds), relaxed=relaxation(system, bounds))
+        result = run_check(system, raft_properties(bounds, Raft), relaxed=relaxation(system, bounds))
         text = f"{level_words(LevelResult(bounds, result))} ({result.states:,} states)"
         lines += wrapped(text, f"{INDENT}{result.verdict.upper()}: ")
         if result.verdict != "holds":

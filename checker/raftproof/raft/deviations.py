@@ -103,7 +103,7 @@ def consequence_of(
     larger = enlarged(bounds)
     # A clause of the contract or a stale configuration would also end the search before any harm is done.
     left_out = {NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
-    of_bounds = {each.name for each in raft_properties(bounds) if each.kind is PropertyKind.ALWAYS}
+    of_bounds = {each.name for each in raft_properties(bounds, variant) if each.kind is PropertyKind.ALWAYS}
     wants_all = of_bounds <= set(names)  # the larger bounds have reads, and so one more property
     properties = [
         each for each in safety(larger, variant) if (wants_all or each.name in names) and each.name not in left_out

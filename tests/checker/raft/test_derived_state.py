@@ -7,6 +7,7 @@ from msgspec.structs import asdict, replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.raft import Bounds, safety
 from raftproof.raft.properties.derived_state import RestartComparison
 
 ALL = core.Configuration(frozenset({0, 1, 2}))
@@ -129,3 +130,8 @@ def test_harmless_differences_are_no_stale_facts(variant: type[Raft]) -> None:
     rules = variant(3)
     entry = core.AppendEntries(1, 0, 0, (core.Entry(1, None),))
     assert stale_fact(rules, rules.step(rules.start(0), core.Receive(1, entry)).state) is None
+
+
+def test_the_invariant_is_not_offered_without_the_rules_that_it_would_have_to_call() -> None:
+    with_rules = {checked.name for checked in safety(Bounds(), CachesConfiguration)}
+    assert with_rules - {checked.name for checked in safety(Bounds())} == {"Derived State Follows the Log"}

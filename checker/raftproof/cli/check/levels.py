@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from raftimpl.core.raft import Raft
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.engine import Result
 from raftproof.engine.case_split import WORKERS_LOST
@@ -56,7 +57,7 @@ def plan_levels(problem: RaftCheck, named: Collection[str], only: Sequence[str] 
 def has_properties(bounds: Bounds, names: Sequence[str]) -> bool:
     """Return whether these properties apply within the bounds. A level must not hold because it leaves one out."""
     try:
-        select_properties([*raft_properties(bounds), *on_request(bounds)] if names else [], names)
+        select_properties([*raft_properties(bounds, Raft), *on_request(bounds)] if names else [], names)
     except UsageError:
         return False
     return True

@@ -36,7 +36,7 @@ ABOUT_MAJORITIES = {
 """These count majorities themselves, so they would object to other quorums that are safe."""
 
 
-def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Property, ...]:
+def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple[Property, ...]:
     """Return the safety properties of a Raft cluster.
 
     The properties check three things: Raft keeps its guarantees to users, the implementation refines the
@@ -44,8 +44,9 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Proper
 
     Args:
         bounds: The bounds of the check. Some properties depend on them, for example on the number of servers.
-        variant: The class that the servers run: `Raft` or a subclass. Derived State Follows the Log calls the rules of
-            this class. If the class defines flexible quorums, the properties use those quorums instead of majorities.
+        variant: The class that the servers run: `Raft` or a subclass. If the class defines flexible quorums, the
+            properties use those quorums instead of majorities. Derived State Follows the Log has to call the rules, so
+            that property is included only if you pass this argument.
 
     Returns:
         The properties, in order of importance. If a step violates several properties, the checker reports the
@@ -55,14 +56,14 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Proper
         >>> [each.name for each in safety(Bounds(servers=5))][:3]
         ['Election Safety', 'Log Matching', 'Leader Completeness']
     """
-    quorums = flexible_quorums(variant)
+    quorums = flexible_quorums(variant or Raft)
     every = (
         *STATE_INVARIANTS,
         *CORE_INVARIANTS,
         acknowledged_writes_are_never_lost(bounds, quorums),
         refines(bounds.servers, bounds.spares, quorums),
         *contract_properties(bounds),
-        derived_state_property(bounds, variant),
+        *([derived_state_property(bounds, variant)] if variant else []),
     )
     return tuple(each for each in every if not (bounds.has_own_quorums and each.name in ABOUT_MAJORITIES))
 
@@ -84,11 +85,11 @@ def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Pro
     return known[name]
 
 
-SAFETY = safety()
+SAFETY = safety(DEFAULT, Raft)
 """The safety properties of a cluster within the default bounds."""
 
 
-def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
+def raft_properties(bounds: Bounds, variant: type[Raft] | None = None) -> tuple[Property, ...]:
     """Return the safety and reachability properties to check for a Raft cluster.
 
     A reachability property confirms that the check covers a particular situation, such as a server restarting after

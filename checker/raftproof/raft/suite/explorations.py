@@ -22,6 +22,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from raftimpl.core.raft import Raft
 from raftproof.model import PropertyKind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.features import MIN_SERVERS, PAIRS, Feature
@@ -64,7 +65,8 @@ class Exploration(NamedTuple):
     @property
     def properties(self) -> tuple[str, ...]:
         """The names of the properties that must always hold."""
-        return (*(each.name for each in raft_properties(self.bounds) if each.kind is PropertyKind.ALWAYS), *self.also)
+        known = raft_properties(self.bounds, Raft)
+        return (*(checked.name for checked in known if checked.kind is PropertyKind.ALWAYS), *self.also)
 
 
 S0_LEADS = {1: 0}

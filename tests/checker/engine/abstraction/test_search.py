@@ -87,7 +87,7 @@ def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bou
 )
 def test_no_harmful_mutant_holds(name: str) -> None:
     mutant = MUTANTS[name]
-    properties = [checked for checked in safety(mutant.bounds) if checked.name == mutant.violates]
+    properties = [checked for checked in safety(mutant.bounds, mutant.variant) if checked.name == mutant.violates]
     search = AbstractionSearch(raft_system(mutant.bounds, mutant.variant), properties, SearchOptions())
     search.run()
     assert not search.visited_all
