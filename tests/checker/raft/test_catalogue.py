@@ -4,6 +4,7 @@ import inspect
 import re
 
 from raftimpl.core.checks import INVARIANTS
+from raftimpl.core.raft import Raft
 from raftproof.adapter import cluster
 from raftproof.adapter.recovery import run as recovery
 from raftproof.oracle.trace import properties as trace_properties
@@ -12,7 +13,7 @@ from raftproof.raft.properties import on_request
 from raftspec import properties
 from raftspec.proof import RAFT
 
-MODEL_CHECKED = (*safety(Bounds()), *on_request(Bounds()))
+MODEL_CHECKED = (*safety(Bounds(), Raft), *on_request(Bounds()))
 
 
 def test_the_catalogue_has_exactly_the_checked_properties() -> None:

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from raftimpl.core.raft import Raft
 from raftimpl.core.types import RequestVoteResponse
 from raftproof import Deliver, Network, assert_holds, check
 from raftproof.engine.monitor import Monitor
@@ -93,7 +94,7 @@ def test_leadership_is_not_transferred_to_learners() -> None:
     ids=lambda bounds: bounds.in_words()[:60],
 )
 def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> None:
-    result = check(raft_system(bounds), raft_properties(bounds))
+    result = check(raft_system(bounds), raft_properties(bounds, Raft))
     assert_holds(result)
     names = {checked.name for checked in result.properties}
     assert {checked.name for checked in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
