@@ -3,8 +3,7 @@
 import inspect
 import json
 import shlex
-import sys
-from collections.abc import Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -40,12 +39,8 @@ DIFFERENT = "--rules different:FollowersCommitAndReadsWait"
 
 
 @pytest.fixture(autouse=True)
-def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    (tmp_path / "different.py").write_text(MODULE)
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
-    yield
-    sys.modules.pop("different", None)
+def own_module(write_module: Callable[[str, str], None]) -> None:
+    write_module("different", MODULE)
 
 
 @pytest.fixture

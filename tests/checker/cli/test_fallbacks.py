@@ -2,8 +2,7 @@
 
 import json
 import shlex
-import sys
-from collections.abc import Iterator
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -41,12 +40,8 @@ UNSORTABLE = "--rules undecided:ActsInTheOldTerm"
 
 
 @pytest.fixture(autouse=True)
-def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    (tmp_path / "undecided.py").write_text(MODULE)
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
-    yield
-    sys.modules.pop("undecided", None)
+def own_module(write_module: Callable[[str, str], None]) -> None:
+    write_module("undecided", MODULE)
 
 
 def checked(options: str, folder: Path, capsys: Capture) -> tuple[int, str, dict[str, Any]]:

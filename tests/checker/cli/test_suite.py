@@ -2,8 +2,7 @@
 
 import json
 import shlex
-import sys
-from collections.abc import Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -74,12 +73,8 @@ SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
 
 
 @pytest.fixture(autouse=True)
-def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    (tmp_path / "theirs.py").write_text(MODULE)
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
-    yield
-    sys.modules.pop("theirs", None)
+def own_module(write_module: Callable[[str, str], None]) -> None:
+    write_module("theirs", MODULE)
 
 
 @pytest.fixture
