@@ -1,18 +1,21 @@
 """Checksums of a replica's results and state, which `raftimpl.node.driver.comparison` compares between nodes.
 
-Equal values must produce equal checksums in every process, or the nodes would raise a false alarm. Values without a
-canonical encoding are therefore excluded from the checksum.
+Equal values must produce equal checksums in every process, or the nodes would raise a false alarm. A value is therefore
+compared only if its class has one of the equality methods that this module knows. Any other value may be equal to
+anything, as `numpy.int64(6)` is equal to 6, so it cancels the checksum: the node reports none at that comparison point.
 """
 
 import dataclasses
 import hashlib
 import math
 import zlib
-from collections.abc import Callable, Generator
+from collections import OrderedDict
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
+from fractions import Fraction
 from functools import cache
 from typing import Any
 from uuid import UUID
@@ -36,19 +39,31 @@ SHORT_TEXT = 100
 SMALL_RESULT_VALUES = 32
 """A larger result is replaced by its CRC, so that the results of a batch need little memory."""
 
-NOT_COMPARED = None
-
 MAX_DECIMAL_EXPONENT = 1_000
 
+KNOWN_EQUALITIES = frozenset(
+    kind.__eq__
+    for kind in (
+        *(int, float, Decimal, Fraction, str, bytes, bytearray, date, datetime, UUID),
+        *(list, tuple, set, frozenset, dict, OrderedDict),
+    )
+)
+"""A subclass that inherits one of these methods, such as a named tuple or an IntEnum, is compared like its base."""
 
-class ResultTooLargeError(Exception):
-    """A result exceeds MAX_COMPARED_VALUES or MAX_COMPARED_DEPTH, possibly because it is cyclic."""
+
+class IncomparableError(Exception):
+    """A value has no canonical form, or is too large, possibly because it is cyclic. The message says which."""
 
 
 class ResultChecksum:
-    """A running CRC-32 of the results since the last comparison point. `select` picks the compared part of a result."""
+    """A running CRC-32 of the results since the last comparison point. `select` picks the compared part of a result.
+
+    Attributes:
+        obstacle: Why the first result that could not be compared has cancelled its checksum; empty if none has.
+    """
 
     def __init__(self, select: Callable[[Any], Any] | None) -> None:
+        self.obstacle = ""
         self._select = select
         self.plain_types = frozenset() if select else SCALARS
         """The types of results that a caller may append to `batch` itself, which saves a call for each command."""
@@ -59,6 +74,8 @@ class ResultChecksum:
 
     def add(self, result: Any) -> None:
         """Add a result to the checksum immediately, because it may refer to state that the next command modifies."""
+        if not self._is_complete:
+            return
         try:
             value = self._select(result) if self._select else result
             kind = type(value)
@@ -73,9 +90,8 @@ class ResultChecksum:
                 canonical = self._canonical(value, 0)
                 is_small = MAX_COMPARED_VALUES - self._remaining_values <= SMALL_RESULT_VALUES
                 self.batch.append(canonical if is_small else zlib.crc32(encode_canonical(canonical)))
-        except ResultTooLargeError:
-            self.batch.append(NOT_COMPARED)
-        except Exception:  # a result may be any object, and the comparison must never stop a node
+        except Exception as error:  # a result may be any object, and the comparison must never stop a node
+            self.obstacle = self.obstacle or (str(error) if isinstance(error, IncomparableError) else repr(error))
             self.skip()
 
     def skip(self) -> None:
@@ -99,7 +115,10 @@ class ResultChecksum:
 
     def _canonical(self, value: Any, depth: int) -> Any:
         """Return a value as scalars, lists, and dicts with string keys. The order in sets and dicts does not count."""
-        if isinstance(value, (str, bytes, bytearray, memoryview)):
+        kind: Any = type(value)
+        if kind.__eq__ not in KNOWN_EQUALITIES:
+            return self._canonical_object(value, depth)
+        if isinstance(value, (str, bytes, bytearray)):
             return self._canonical_text(value, depth)
         if isinstance(value, dict):
             return self._canonical_dict(value, depth)
@@ -107,12 +126,18 @@ class ResultChecksum:
             return self._canonical_items(value, depth)
         if isinstance(value, (set, frozenset)):
             return sorted(map(encode_canonical, self._canonical_items(value, depth)))
-        if isinstance(value, Enum):
-            return self._canonical(value.value if isinstance(value.value, (int, str)) else value.name, depth)
+        return canonical_scalar(value)
+
+    def _canonical_object(self, value: Any, depth: int) -> Any:
+        """Return the canonical form of an enum member, an exception or a record. Raises IncomparableError otherwise."""
         kind: Any = type(value)
+        if isinstance(value, Enum) and kind.__eq__ is object.__eq__:
+            return self._canonical(value.value if isinstance(value.value, (int, str)) else value.name, depth)
+        if isinstance(value, Exception) and kind.__eq__ is object.__eq__:
+            return [kind.__name__]  # its message may contain addresses, or depend on the version of a library
         fields = compared_fields(kind)
         if fields is None:
-            return canonical_scalar(value)
+            raise IncomparableError(f"a result contains a value of the type {kind.__module__}.{kind.__qualname__}")
         return [kind.__name__, self._canonical_items([getattr(value, name) for name in fields], depth)]
 
     def _canonical_text(self, text: Any, depth: int) -> Any:
@@ -124,11 +149,13 @@ class ResultChecksum:
     def _count(self, values: int, depth: int) -> None:
         self._remaining_values -= values
         if self._remaining_values < 0 or depth >= MAX_COMPARED_DEPTH:
-            raise ResultTooLargeError
+            raise IncomparableError(
+                f"a result has more than {MAX_COMPARED_VALUES:,} values or {MAX_COMPARED_DEPTH} levels"
+            )
 
     def _canonical_dict(self, mapping: dict[Any, Any], depth: int) -> Any:
         items = self._canonical_items(mapping.values(), depth)
-        if all(isinstance(key, str) and len(key) <= SHORT_TEXT for key in mapping):
+        if all(type(key).__eq__ is str.__eq__ and len(key) <= SHORT_TEXT for key in mapping):
             return dict(zip(map(str.__str__, mapping), items, strict=True))  # also a plain string for a subclass
         keys = self._canonical_items(mapping, depth)
         return sorted(encode_canonical([key, item]) for key, item in zip(keys, items, strict=True))
@@ -155,32 +182,38 @@ def flat_record(mapping: dict[Any, Any]) -> dict[str, Any] | None:
 
 
 @cache
-def compared_fields(kind: type) -> tuple[str, ...] | None:
-    """Return the fields of a Struct or a dataclass that count for its equality; None for other classes."""
+def compared_fields(kind: Any) -> tuple[str, ...] | None:
+    """Return the fields that decide whether two Structs or dataclasses are equal; None if the fields do not decide."""
     if issubclass(kind, msgspec.Struct):
-        return kind.__struct_fields__
-    if dataclasses.is_dataclass(kind):
-        return tuple(field.name for field in dataclasses.fields(kind) if field.compare)
+        has_generated_equality = kind.__eq__ is msgspec.Struct.__eq__ and kind.__struct_config__.eq
+        return kind.__struct_fields__ if has_generated_equality else None
+    owner = next(base for base in kind.__mro__ if "__eq__" in vars(base))
+    code = getattr(kind.__eq__, "__code__", None)
+    # `dataclass` keeps a hand-written method, and only the generated one was compiled inside its helper function.
+    if dataclasses.is_dataclass(owner) and code and code.co_qualname.startswith("__create_fn__"):
+        return tuple(field.name for field in dataclasses.fields(owner) if field.compare)
     return None
 
 
-def canonical_scalar(value: object) -> object:
+def canonical_scalar(value: int | float | Decimal | Fraction | date | UUID) -> object:
     """Return a canonical form for values that a snapshot round trip may interchange, such as 1 and 1.0."""
     match value:
         case int():
             return int(value)
+        case datetime():
+            return value.isoformat(" ") if value.utcoffset() is None else value.astimezone(UTC).isoformat()
+        case date():
+            return value.isoformat()
+        case UUID():
+            return UUID.__str__(value)
         case Decimal() if value and abs(value.adjusted()) > MAX_DECIMAL_EXPONENT:  # its ratio could be enormous
-            return NOT_COMPARED
-        case float() | Decimal() if not math.isfinite(value):
+            raise IncomparableError(f"a result contains a Decimal with an exponent beyond {MAX_DECIMAL_EXPONENT:,}")
+        case Decimal() if not value.is_finite():
             return str(float(value))
-        case float() | Decimal():
-            numerator, denominator = value.as_integer_ratio()
-            return numerator if denominator == 1 else [numerator, "/", denominator]
-        case datetime() if value.utcoffset() is not None:
-            return value.astimezone(UTC).isoformat()
-        case date() | UUID():
-            return str(value)
-    return NOT_COMPARED
+        case float() if not math.isfinite(value):
+            return str(float(value))
+    numerator, denominator = value.as_integer_ratio()
+    return numerator if denominator == 1 else [numerator, "/", denominator]
 
 
 def encode_canonical(value: Any) -> bytes:
@@ -235,8 +268,20 @@ class StateHash:
 def pieces_of_hash(result: Any) -> Generator[bytes, None, None]:
     """Yield the result of a machine's `state_hash` as bytes. Raises TypeError for a result of another type."""
     try:
-        for piece in [result] if isinstance(result, bytes | bytearray | str | int) else result:
-            yield str(piece).encode() if isinstance(piece, str | int) else bytes(memoryview(piece))
+        # Other iterables are refused, because equal sets and dicts may yield their items in different orders.
+        for piece in result if isinstance(result, Iterator | list | tuple) else [result]:
+            yield encode_piece(piece)
     finally:
         if isinstance(result, Generator):
             result.close()
+
+
+def encode_piece(piece: object) -> bytes:
+    match piece:
+        case bytes() | bytearray() | memoryview():
+            return bytes(piece)
+        case str():
+            return piece.encode()
+        case int():
+            return b"%d" % piece
+    raise TypeError(f"the hash has a value of the type {type(piece).__name__}: expected bytes, a string or an int")
