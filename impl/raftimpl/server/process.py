@@ -1,6 +1,7 @@
 """Run a server process from startup to shutdown: a node that replicates the store, and the API in front of it."""
 
 import asyncio
+import errno
 import gc
 import resource
 import signal
@@ -236,7 +237,8 @@ def recorder_for(path: str, members: Members) -> StepRecorder | None:
                 names[server.number] = server.name
         return open_recorder(Path(path), names)
     except OSError as error:
-        raise ConfigurationError(f"cannot write --trace {path}: {error.strerror}") from error
+        reason = "expected a file, not a symbolic link" if error.errno == errno.ELOOP else error.strerror
+        raise ConfigurationError(f"cannot write --trace {path}: {reason}") from error
     except DecodeError as error:
         raise ConfigurationError(f"invalid --trace {path}: expected a trace or a new file: {error}") from error
 

@@ -13,6 +13,7 @@ Timestamps come from a Lamport clock, which increases with each step and exceeds
 
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
@@ -20,6 +21,7 @@ import msgspec
 
 from raftimpl import trace
 from raftimpl.core.types import Input, Log, Receive, ServerState, Step
+from raftimpl.node.storage.files import FILE_MODE, open_for_owner
 
 ENCODER = msgspec.json.Encoder()
 
@@ -80,11 +82,16 @@ class StepRecorder:
 def open_recorder(path: Path, names: Sequence[str]) -> StepRecorder:
     """Continue a trace file, or create one. An incomplete last line is removed.
 
+    The trace contains the commands, so only its owner may read it, and it must not be a symbolic link.
+
     Raises OSError, or msgspec.DecodeError if the file is not a trace; it is not changed then.
     """
-    file = path.open("a+b")
+    file = open(path, "a+b", opener=open_for_owner)  # noqa: SIM115
     try:
-        return StepRecorder(file, names, truncate_incomplete_line(file))
+        clock = truncate_incomplete_line(file)
+        with suppress(PermissionError):  # the file may belong to another user, who has chosen its mode
+            os.fchmod(file.fileno(), FILE_MODE)
+        return StepRecorder(file, names, clock)
     except BaseException:
         file.close()
         raise

@@ -1,5 +1,8 @@
 """File operations for the data directory. Error messages name the file and say what to do.
 
+Files are created with mode 0600, and are never written through a symbolic link. The directories above a file may be
+links, because operators use those to put the data, or only the log, on another disk.
+
 Small files contain one human-readable line of JSON, followed by its CRC-32.
 """
 
@@ -38,6 +41,9 @@ MAX_FILE_BYTES = 2 << 30
 MAX_JSON_FILE_BYTES = 1 << 20
 """Several times the size of the largest one, `epochs`."""
 
+FILE_MODE = 0o600
+"""Only the server's user may read the stored data."""
+
 TEMPORARY_SUFFIX = ".new"
 """The suffix of files that are being written. They are removed at the next start."""
 
@@ -56,6 +62,7 @@ ADVICE = {
     errno.EPERM: "the server's user must own the data directory and have access to its parent directories",
     errno.ENOTDIR: "expected the path of a directory, existing or new",
     errno.EEXIST: "expected the path of a directory, existing or new",
+    errno.ELOOP: "a file that the server writes must not be a symbolic link; link its directory instead",
     errno.EIO: "the device has failed; replace it",
     errno.EMFILE: "raise the limit on open files (ulimit -n)",
 }
@@ -140,6 +147,11 @@ def disk_errors(action: str, path: Path) -> Iterator[None]:
         raise DiskError(f"cannot {action} {path}: {error.strerror}" + (f"; {advice}" if advice else "")) from error
 
 
+def open_for_owner(path: str, flags: int) -> int:
+    """Open a file with the protection of the files in a data directory. Pass this to `open` as its `opener`."""
+    return os.open(path, flags | os.O_NOFOLLOW, FILE_MODE)
+
+
 def lacks_descriptor(error: DiskError) -> bool:
     """Return whether a file was not opened because the process or the system has no free descriptor."""
     return isinstance(error.__cause__, OSError) and error.__cause__.errno in (errno.EMFILE, errno.ENFILE)
@@ -150,14 +162,21 @@ def is_missing(error: DiskError) -> bool:
     return isinstance(error.__cause__, FileNotFoundError)
 
 
+def is_link(error: DiskError) -> bool:
+    """Return whether a file was not opened for writing because it is a symbolic link."""
+    return isinstance(error.__cause__, OSError) and error.__cause__.errno == errno.ELOOP
+
+
 class File:
     """An open file. All methods raise DiskError."""
 
     def __init__(self, system: SystemCalls, path: Path, flags: int, action: str) -> None:
         self._system = system
         self.path = path
+        if flags & (os.O_RDWR | os.O_WRONLY):
+            flags |= os.O_NOFOLLOW  # whoever planted a link could make this process overwrite any file of its user
         with disk_errors(action, path):  # O_NONBLOCK, because opening a FIFO would wait for a writer
-            self._descriptor = system.open(str(path), flags | os.O_CLOEXEC | os.O_NONBLOCK, 0o600)
+            self._descriptor = system.open(str(path), flags | os.O_CLOEXEC | os.O_NONBLOCK, FILE_MODE)
         if not flags & os.O_DIRECTORY and not system.is_regular(self._descriptor):
             self.close()
             raise DamageError(

@@ -1,5 +1,6 @@
 """Create a data directory from existing data, as a restore and a salvage do. An interrupted attempt can be repeated."""
 
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -23,8 +24,8 @@ from raftimpl.node.storage.data_dir import (
     is_new_directory,
     require_no_data,
 )
-from raftimpl.node.storage.files import SYSTEM_CALLS, Files, SystemCalls
-from raftimpl.node.storage.snapshots import Snapshots
+from raftimpl.node.storage.files import SYSTEM_CALLS, TEMPORARY_SUFFIX, Files, SystemCalls
+from raftimpl.node.storage.snapshots import NAME, Snapshots
 
 
 @contextmanager
@@ -54,9 +55,15 @@ def clear_unfinished(files: Files, path: Path) -> None:
     """Remove the data that an interrupted restore or salvage has written."""
     for directory in (path / WAL, path / SNAPSHOTS, path):
         for name in files.names(directory):
-            if directory != path or name in (IDENTITY, SALVAGED, DIVERGED, DISPUTED):
+            if name in (IDENTITY, SALVAGED, DIVERGED, DISPUTED) if directory == path else is_log_or_snapshot(name):
                 files.remove(directory / name)
         files.sync_directory(directory)
+
+
+def is_log_or_snapshot(name: str) -> bool:
+    """Return whether a server may have written a file. A linked directory may also contain other people's files."""
+    is_snapshot = NAME.fullmatch(os.fsencode(name)) is not None
+    return is_snapshot or name.endswith((wal.SEGMENT_SUFFIX, TEMPORARY_SUFFIX))
 
 
 def restore_directory(

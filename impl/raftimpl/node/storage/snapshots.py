@@ -15,7 +15,7 @@ from typing import TypeVar
 
 from raftimpl.core.types import MalformedInputError
 from raftimpl.node.errors import DamageError, DiskError, MissingSnapshotError
-from raftimpl.node.storage.files import TEMPORARY_SUFFIX, File, Files, is_missing
+from raftimpl.node.storage.files import TEMPORARY_SUFFIX, File, Files, is_link, is_missing
 
 T = TypeVar("T")
 
@@ -157,7 +157,14 @@ class Snapshots:
                         raise
 
     def _remove(self, name: bytes) -> None:
-        with self.files.open(self.path(name)) as file:
+        try:
+            file = self.files.open(self.path(name))
+        except DiskError as error:
+            if not is_link(error):
+                raise
+            self.files.remove(self.path(name))  # a link has no space to free, and its target is not ours
+            return
+        with file:
             self.files.remove(file.path)
             self.files.sync_directory(self.directory)
             if name not in self._being_read:
