@@ -128,6 +128,10 @@ class Owner(Value, frozen=True, omit_defaults=True, rename={"initial_size": "fou
     generation: int = 0
     unique_id: int | None = None
 
+    def __post_init__(self) -> None:
+        for digits in (self.cluster, self.member):
+            int(digits, 16)  # msgspec turns the ValueError into an error of the file
+
 
 class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "marks"}):
     """The content of the file `epochs`: how often the directory was opened, and its latest epochs, oldest first.
