@@ -11,6 +11,8 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from raftproof.imports import interpreter_command
+
 Json = dict[str, Any]
 
 
@@ -117,7 +119,7 @@ FAULTS = {fault.__name__.replace("_", "-"): fault for fault in FAULT_FUNCTIONS}
 
 def with_fault(fault: str, command: Sequence[str]) -> list[str]:
     """Return the command that runs an adapter with a fault."""
-    return [sys.executable, __file__, fault, *command]
+    return interpreter_command(__file__, fault, *command)
 
 
 def falsified(answers: Iterator[str], fault: str) -> Iterator[str]:

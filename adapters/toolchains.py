@@ -12,7 +12,6 @@ import os
 import shlex
 import shutil
 import subprocess
-import sys
 import tomllib
 import zlib
 from collections.abc import Iterator, Sequence
@@ -21,6 +20,7 @@ from functools import cache
 from pathlib import Path
 
 from raftproof.errors import RaftproofError
+from raftproof.imports import interpreter_command
 
 ROOT = Path(__file__).parent.parent
 
@@ -113,11 +113,11 @@ def node_command(script: Path) -> tuple[str, ...]:
 def python_command(script: Path, requirements: str = "requirements.txt") -> tuple[str, ...]:
     """Return the command that runs a script with the kit, and the packages of a requirements file beside it."""
     pins = script.with_name(requirements)
-    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
+    pip = interpreter_command("-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps")
     with locked(script.parent):
         packages = packages_directory(pins)
         download_once(packages, [*pip, "--target", ".", "--requirement", str(pins)])
-    return "env", f"PYTHONPATH={packages}:{ROOT / 'checker'}", sys.executable, str(script)
+    return "env", f"PYTHONPATH={script.parent}:{packages}:{ROOT / 'checker'}", *interpreter_command(str(script))
 
 
 def require_tools(directory: Path, *tools: str) -> None:

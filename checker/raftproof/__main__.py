@@ -2,6 +2,10 @@
 
 import sys
 
-from raftproof.cli.main import main
+from raftproof.imports import drop_current_folder
+
+drop_current_folder()
+
+from raftproof.cli.main import main  # noqa: E402
 
 sys.exit(main())

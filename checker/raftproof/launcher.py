@@ -7,7 +7,6 @@ faults from an event loop, so it needs asyncio subprocesses.
 import shutil
 import signal
 import subprocess
-import sys
 import time
 import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,11 +20,12 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node.configuration import id_of
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import IDENTITY, Owner
-from raftimpl.node.storage.files import Files
+from raftimpl.node.storage.files import Files, open_for_owner
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import EXIT_UNUSABLE
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, temporary_directory
+from raftproof.imports import interpreter_command
 
 LEADER_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0
@@ -172,10 +172,10 @@ def start_cluster(directory: Path, ports: Sequence[Ports], more_options: Sequenc
 def launch(name: str, client_url: str, log: Path, options: tuple[str, ...]) -> ServerProcess:
     """Start a server that appends to a log."""
     log.parent.mkdir(parents=True, exist_ok=True)
-    with log.open("ab") as stderr:
+    with open(log, "ab", opener=open_for_owner) as stderr:
         log_offset = stderr.tell()
         process = subprocess.Popen(
-            [sys.executable, "-m", "raftproof", "serve", *options],
+            interpreter_command("-m", "raftproof", "serve", *options),
             stdin=subprocess.DEVNULL,
             stderr=stderr,
             start_new_session=True,  # so that Ctrl-C reaches only this process, which then stops the servers

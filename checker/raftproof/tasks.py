@@ -15,12 +15,13 @@ import re
 import socket
 import subprocess
 import sys
+import sysconfig
 import threading
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
-from contextlib import closing, contextmanager, redirect_stdout, suppress
+from contextlib import chdir, closing, contextmanager, redirect_stdout, suppress
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
@@ -31,6 +32,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from raftproof.budget import available_cores
 from raftproof.errors import RaftproofError, UsageError, missing_extra, unexpected_exit
+from raftproof.imports import environment_with_import_path, interpreter_command
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -277,10 +279,10 @@ class WorkerPool:
     def _new_worker(self) -> subprocess.Popen[bytes]:
         lifeline = self._lifeline_reader
         return subprocess.Popen(
-            [sys.executable, "-P", "-c", f"from {__name__} import work; work({lifeline})"],
+            interpreter_command("-c", f"from {__name__} import work; work({lifeline})"),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "TMPDIR": self._temporary.name},
+            env=environment_with_import_path() | {"TMPDIR": self._temporary.name},
             pass_fds=[lifeline],
             process_group=0,  # Ctrl-C reaches only this process, which reports the results so far
         )
@@ -343,6 +345,13 @@ def work(lifeline: int) -> None:
     exit_now()
 
 
+def call_in_folder(folder: Path, *task: Any) -> TaskOutcome:
+    """Execute a task in the caller's current folder, where --rules and relative paths are found."""
+    with suppress(OSError):  # another machine may not have that folder
+        os.chdir(folder)
+    return call(*task)
+
+
 class RayTasks(RemoteTasks):
     """Tasks of a Ray cluster, one for each of its CPUs."""
 
@@ -352,13 +361,13 @@ class RayTasks(RemoteTasks):
         self._digest = code()
         self.shares_memory = shares_memory
         self.width = max(1, int(ray.cluster_resources().get("CPU", 1)))
-        self._call_in_any_process = ray.remote(max_retries=MAX_RETRIES, max_calls=0)(call)
-        self._call_in_new_process = ray.remote(max_retries=MAX_RETRIES, max_calls=1)(call)
+        self._call_in_any_process = ray.remote(max_retries=MAX_RETRIES, max_calls=0)(call_in_folder)
+        self._call_in_new_process = ray.remote(max_retries=MAX_RETRIES, max_calls=1)(call_in_folder)
         self._running: set[Any] = set()
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
         remote_call = self._call_in_new_process if in_new_process else self._call_in_any_process
-        task = remote_call.remote(self._code, self._digest, function, item)
+        task = remote_call.remote(Path.cwd(), self._code, self._digest, function, item)
         self._running.add(task)
         future: Future[TaskOutcome] = task.future()
         future.add_done_callback(lambda _: self._running.discard(task))
@@ -401,7 +410,9 @@ def tasks_on(
     try:
         with redirect_stdout(sys.stderr):  # Ray reports lost workers there
             try:
-                ray.init(**options, logging_level="ERROR")
+                # Ray puts the current folder first on the import path of its workers, and has no option against that.
+                with chdir(sysconfig.get_path("stdlib")):
+                    ray.init(**options, logging_level="ERROR")
             except (OSError, ValueError, RuntimeError, ImportError) as error:
                 raise UsageError(f"cannot use --ray {address}: {error}") from error
             yield RayTasks(ray, code, shares_memory=bool(local))

@@ -166,6 +166,31 @@ def test_functions_and_files_are_small() -> None:
                 assert size <= 60, f"{module}: {node.name} has {size} lines"
 
 
+WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER = re.compile(
+    r"sys\.(executable|path|meta_path)|site\.addsitedir|.*ProcessPoolExecutor|(multiprocessing|runpy)(\..*)?"
+)
+"""A new Python searches the current folder unless it gets -P. So do the processes that multiprocessing spawns."""
+
+
+def dotted_names(tree: ast.Module) -> Iterator[str]:
+    """Yield the modules and names that a module imports, and the attributes that it takes from plain names."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Import(names):
+                yield from (alias.name for alias in names)
+            case ast.ImportFrom(module, names):
+                yield from (f"{module}.{alias.name}" for alias in names)
+            case ast.Attribute(ast.Name(owner), attribute):
+                yield f"{owner}.{attribute}"
+
+
+def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
+    """Use `raftproof.imports`, which keeps the files of the current folder from being executed."""
+    files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.imports"]
+    for path in [*files, *(ROOT / "adapters").glob("*.py")]:
+        assert not list(filter(WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER.fullmatch, dotted_names(parsed(path)))), path
+
+
 MAX_MODULES = 17
 """About 15 modules can be read at a glance. A larger directory has parts that want a name."""
 

@@ -10,6 +10,7 @@ from types import ModuleType
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError, RaftproofError, UsageError, unknown_name
+from raftproof.imports import allow_user_module
 from raftproof.model.properties import Property
 from raftproof.model.system import System
 
@@ -67,8 +68,7 @@ def _executed(path: Path, settings: Sequence[str]) -> ModuleType:
     module = ModuleType(MODULE)
     module.__file__ = str(resolved)
     sys.modules[MODULE] = module  # dataclasses look up their module
-    if str(resolved.parent) not in sys.path:
-        sys.path.append(str(resolved.parent))  # for the modules in its directory
+    allow_user_module(MODULE, resolved.parent)  # for the modules in its directory
     try:
         # Not by `import`: its cached bytecode would miss an edit within the same second.
         with redirect_stdout(sys.stderr):  # stdout is the report's, and may be JSON

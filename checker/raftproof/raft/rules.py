@@ -17,6 +17,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.engine.semantics import describe
 from raftproof.errors import UsageError
+from raftproof.imports import allow_user_module
 from raftproof.raft.mutants import mutant_named
 from raftproof.tasks import PACKAGES, digest_of, source_digest
 
@@ -118,8 +119,7 @@ def import_rules(name: str) -> type[Raft]:
     module, _, attribute = name.partition(":")
     if not all(part.isidentifier() for part in (*module.split("."), attribute)) or module.endswith(".py"):
         raise UsageError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")
-    if str(Path.cwd()) not in sys.path:
-        sys.path.append(str(Path.cwd()))
+    allow_user_module(module, Path.cwd())
     try:
         loaded, _ = import_with_digest(module)
         found = getattr(loaded, attribute, None)

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.imports import USER_MODULES
+
 
 @pytest.fixture(autouse=True)
 def without_progress(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -18,7 +20,7 @@ def without_progress(monkeypatch: pytest.MonkeyPatch) -> None:
 def write_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[str, str], None]]:
     """Give a function that writes a user's module, from its name and source, into a new working directory."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.setattr(USER_MODULES, "folders", {})
     names: list[str] = []
 
     def write(name: str, source: str) -> None:

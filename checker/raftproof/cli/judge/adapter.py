@@ -1,7 +1,6 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
 import shlex
-import sys
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -23,6 +22,7 @@ from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
+from raftproof.imports import interpreter_command
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.rules import variant_name, variant_options
 from raftproof.report.findings.adapters import adapter_report
@@ -129,6 +129,10 @@ def adapter(
     was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If
     you press Ctrl-C, you still get the findings so far.
 
+    The adapter and its library run with your user's rights. There is no sandbox: that code can read, change and send
+    your files. Run code that you do not trust in a container or virtual machine that has no network and none of your
+    files.
+
     Exit codes:
       0  accept
       1  reject: a property is violated, the library fails, or a majority does not recover
@@ -223,4 +227,4 @@ def adapter_command(command: str | None, rules: str | None) -> str:
         raise UsageError("expected either the COMMAND that starts an adapter, or --rules MODULE:CLASS")
     if command is not None:
         return command
-    return shlex.join([sys.executable, "-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))])
+    return shlex.join(interpreter_command("-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))))

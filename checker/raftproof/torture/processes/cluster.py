@@ -8,7 +8,6 @@ import asyncio
 import shutil
 import signal
 import subprocess
-import sys
 from collections import Counter
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -23,6 +22,7 @@ from raftimpl.node.storage.wal import decode_position
 from raftimpl.server.config.options import configuration_of, options_of
 from raftimpl.server.process import EXIT_UNUSABLE
 from raftimpl.store.machine import StoreMachine
+from raftproof.imports import interpreter_command
 from raftproof.launcher import local_url, server_options
 from raftproof.torture.checks import POLL_INTERVAL_S, TortureViolation, poll_until_gone
 from raftproof.torture.nemesis import LEADER, Fault, FaultKinds, Link
@@ -185,7 +185,7 @@ class RealCluster(GatewayClient):
 
     async def force_start(self, server: int) -> Process:
         """Start a server, also while its files are locked."""
-        command = [sys.executable, "-m", "raftproof.torture.processes.server"]
+        command = interpreter_command("-m", "raftproof.torture.processes.server")
         command += [f"{name}={value}" for name, value in self.options(server).items()]
         if self._mutant:
             command.append(f"mutant={self._mutant}")

@@ -21,6 +21,7 @@ import time_machine
 
 from raftimpl.steps import result_of
 from raftproof.errors import UsageError
+from raftproof.imports import environment_with_import_path, interpreter_command
 from raftproof.torture.checks import TortureViolation
 from raftproof.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine, checker_for
 from raftproof.torture.state_machine.replica_checker import CommandOutcome, ObservedMachine, ReplicaChecker
@@ -56,12 +57,12 @@ class OtherProcess(ExitStack):
 
     def _start(self) -> subprocess.Popen[bytes]:
         hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
-        changes = {"PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path), "TZ": "FAR-13"}
+        changes = {"PYTHONHASHSEED": hash_seed, "TZ": "FAR-13"}
         self._errors = self.enter_context(TemporaryFile())  # noqa: SIM115
         self.enter_context(suppress(BrokenPipeError))  # from closing the input of a process that has failed
         process = subprocess.Popen(
-            [sys.executable, "-m", __name__],
-            env=os.environ | changes,
+            interpreter_command("-m", __name__),
+            env=environment_with_import_path() | changes,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._errors,

@@ -1,0 +1,105 @@
+"""A Python file in the current folder runs only if the user names it, or if a named file imports it."""
+
+import subprocess
+import sys
+import sysconfig
+from collections.abc import Callable, Iterator
+from importlib import import_module
+from importlib.util import find_spec
+from pathlib import Path
+
+import pytest
+
+from raftproof.launcher import launch
+from raftproof.model.files import load_model
+from raftproof.raft.rules import import_rules
+from tests.conftest import ROOT
+
+WriteModule = Callable[[str, str], None]
+
+PROGRAM = str(Path(sysconfig.get_path("scripts"), "raftproof"))
+
+TRAP = "open(__file__ + '.executed', 'w').close()\n"
+
+DEPENDENCIES = ("raftproof", "raftimpl", "msgspec", "yaml", "typer", "rich", "numpy", "numba", "z3", "ray")
+
+OPTIONAL_MODULES = ("sitecustomize", "usercustomize", "scipy", "cffi", "colorama", "org", "_winapi", "msvcrt")
+"""Python and our dependencies try to import these, so even the end of `sys.path` would run them."""
+
+RULES = """
+from raftimpl.core.raft import Raft
+
+class Rules(Raft):
+    def quorum(self, voters):
+        import neighbour
+        return neighbour.majority(voters)
+"""
+
+NEIGHBOUR = "def majority(voters):\n    return voters // 2 + 1\n"
+
+
+@pytest.fixture
+def trapped_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Give a current folder that contains the user's rules, and many modules that must not be executed."""
+    for name in {*sys.stdlib_module_names, *DEPENDENCIES, *OPTIONAL_MODULES}:
+        (tmp_path / f"{name}.py").write_text(TRAP)
+    (tmp_path / "my_rules.py").write_text(RULES)
+    (tmp_path / "neighbour.py").write_text(NEIGHBOUR)
+    monkeypatch.chdir(tmp_path)
+    yield tmp_path
+    assert [path.name for path in tmp_path.glob("*.executed")] == []
+
+
+def test_the_servers_of_a_cluster(trapped_folder: Path) -> None:
+    server = launch("s0", "", trapped_folder / "s0.log", ("--no-such-option",))
+    server.process.wait()
+    assert "unknown option" in server.exit_text()
+
+
+RAY = pytest.mark.skipif(not find_spec("ray"), reason="the extra distributed is not installed")
+SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "command",
+    [
+        f"simulate --rules my_rules:Rules --workers 2 --walks 4 {SMALL}",
+        pytest.param(f"simulate --rules my_rules:Rules --ray local:1 --walks 4 {SMALL}", marks=RAY),
+        f"judge adapter --rules my_rules:Rules {SMALL}",
+        "torture --rules my_rules:Rules --seconds 2",
+    ],
+)
+@pytest.mark.usefixtures("trapped_folder")
+def test_commands_that_start_processes(command: str) -> None:
+    done = subprocess.run([PROGRAM, *command.split()], capture_output=True, text=True, check=False)
+    assert done.returncode in (0, 3, 4), done.stdout + done.stderr
+
+
+def test_python_m_imports_no_dependency_from_the_folder(tmp_path: Path) -> None:
+    (tmp_path / "typer.py").write_text("raise SystemExit(1)")
+    subprocess.run([sys.executable, "-m", "raftproof", "--version"], cwd=tmp_path, capture_output=True, check=True)
+
+
+def test_only_the_rules_can_import_their_neighbours(write_module: WriteModule) -> None:
+    write_module("my_rules", RULES)
+    write_module("neighbour", NEIGHBOUR)
+    rules = import_rules("my_rules:Rules")
+    with pytest.raises(ModuleNotFoundError):
+        import_module("neighbour")
+    assert rules(3, 1, 1).quorum(3) == 2
+
+
+def test_only_a_model_can_import_its_neighbours(write_module: WriteModule) -> None:
+    write_module("model", "import neighbour\n" + (ROOT / "examples" / "peterson.py").read_text())
+    write_module("neighbour", NEIGHBOUR)
+    write_module("stranger", TRAP)
+    load_model("model.py")
+    assert find_spec("stranger") is None
+
+
+def test_rules_in_a_package_can_import_modules_beside_the_package(write_module: WriteModule, tmp_path: Path) -> None:
+    (tmp_path / "package_of_rules").mkdir()
+    write_module("package_of_rules/rules", RULES)
+    write_module("neighbour", NEIGHBOUR)
+    assert import_rules("package_of_rules.rules:Rules")(3, 1, 1).quorum(3) == 2
