@@ -26,7 +26,6 @@ from raftproof.threads.lab import build_lab
 from raftproof.threads.lab.api import faults_beyond
 from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.program import build_simulation
-from raftproof.wording import printable
 
 COURSE = o.OptionGroup("The course's own tests instead of the suite")
 
@@ -113,11 +112,15 @@ def lab(
     """Find the bugs in a solution to the MIT 6.824 / 6.5840 Raft lab (2018 to 2026).
 
     Your code runs unchanged in virtual time, and every run is reproducible from its seed. raftproof injects partitions,
-    delayed and lost messages, crashes and snapshots. It also pauses goroutines when they use a lock. Your folder is not
-    modified.
+    delayed and lost messages, crashes and snapshots. It also pauses goroutines when they use a lock. raftproof does not
+    modify your folder.
 
     Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
     about a minute on two cores, and needs Go 1.26 or 1.27. `raftproof docs tutorials/lab` explains the findings.
+
+    This command builds and runs the code in FOLDER with your user's rights. There is no sandbox: that code can read,
+    change and send your files. Run code that you do not trust, such as a student's submission, in a container or
+    virtual machine that has no network and none of your files.
 
     Exit codes:
       0  accept: no problems found in these runs
@@ -176,6 +179,10 @@ def threads(
 
     Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
     about a minute on two cores, and needs Go 1.26 or 1.27.
+
+    This command builds and runs the code in FOLDER with your user's rights. There is no sandbox: that code can read,
+    change and send your files. Run code that you do not trust, such as a stranger's library, in a container or virtual
+    machine that has no network and none of your files.
 
     Exit codes:
       0  accept: no problems found in these runs
@@ -237,7 +244,7 @@ def simulate(
 
 
 def print_log(lines: Iterable[str], json: str | None) -> None:
-    print_text("".join(f"{printable(line.expandtabs())}\n" for line in lines), json)
+    print_text("".join(f"{line}\n" for line in lines), json)
 
 
 def finish(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None, verbose: bool) -> int:
