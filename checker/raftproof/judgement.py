@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple
 
 from raftproof.verdict import BaseResult, Conclusion, Verdict
-from raftproof.wording import counted, printable, requirement_text
+from raftproof.wording import counted, join_lines, requirement_text
 
 UNSAFE_MEANS = (
     "An unsafe deviation breaks a rule that the safety proof needs, so a longer run may violate a property. "
@@ -124,7 +124,7 @@ def titled(title: str, items: Iterable[str]) -> Iterator[str]:
 
 def with_gaps(summary: str, gaps: Sequence[str]) -> str:
     """Return the summary of a check that found no fault, followed by what the check does not cover."""
-    return f"{summary}, but {printable('; '.join(gaps))}" if gaps else summary
+    return f"{summary}, but {'; '.join(gaps)}" if gaps else summary
 
 
 class Doubt(NamedTuple):
@@ -241,7 +241,7 @@ class Judgement(BaseResult):
         there_are = "there is an unsafe deviation" if len(names) == 1 else "there are unsafe deviations"
         warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
         if self.open_conditions:
-            return "; ".join([printable(self.inconclusive_reason), *warnings])
+            return "; ".join([self.inconclusive_reason, *warnings])
         return with_gaps(self._passed(self._checked_text), [*warnings, *self.gaps])
 
     @property
@@ -254,7 +254,7 @@ class Judgement(BaseResult):
         return counted(self.checked, self.unit.removesuffix("s"))
 
     def __str__(self) -> str:
-        return "\n".join(self._lines())
+        return join_lines(self._lines())
 
     def _passed(self, checked: str) -> str:
         """Describe a check that found no violation, without its gaps."""
@@ -271,7 +271,7 @@ class Judgement(BaseResult):
     def further_condition_lines(self) -> Iterator[str]:
         """Yield the open conditions that the headline of an inconclusive verdict has no room for."""
         if len(self.open_conditions) > 1 and not self.violation:
-            yield from titled("Also open", (f"- {printable(condition)}" for condition in self.open_conditions[1:]))
+            yield from titled("Also open", (f"- {condition}" for condition in self.open_conditions[1:]))
 
     def body_lines(self, is_brief: bool = False) -> Iterator[str]:
         """Yield the lines of the report that follow the headline. If `is_brief` is true, omit some statistics.

@@ -1,7 +1,7 @@
 """Text helpers that all packages use to word their messages."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 
 def counted(number: int, noun: str, plural: str | None = None) -> str:
@@ -34,6 +34,11 @@ def sentence(clause: str) -> str:
 def printable(text: str) -> str:
     """Return text with escapes for unprintable characters, some of which XML does not allow."""
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
+
+
+def join_lines(lines: Iterable[str]) -> str:
+    """Return the lines of a report as text. A newline within a line is escaped, because it could forge a verdict."""
+    return "\n".join(map(printable, lines))
 
 
 def requirement_text(action: str, guard: str) -> str:

@@ -51,7 +51,7 @@ def wrapped(text: str, first: str = "", rest: str | None = None, columns: int | 
     rest = " " * len(first) if rest is None else rest
     columns = columns or text_columns()
     lines: list[str] = []
-    for paragraph in text.splitlines():
+    for paragraph in text.split("\n"):  # `splitlines` would also begin a line at a quoted control character
         prefix = rest if lines else first
         indentation = re.match(r" {1,16}(- )?", paragraph)
         hanging = rest + " " * (indentation.end() if indentation else 0)

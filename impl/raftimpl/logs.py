@@ -7,6 +7,8 @@ from typing import Any
 
 import structlog
 
+from raftimpl.escapes import escape_unprintable
+
 LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warn": logging.WARNING, "error": logging.ERROR}
 
 
@@ -41,6 +43,7 @@ def configure(level: str, reword: Callable[[str], str] = str, **fields: str) -> 
             order_fields,
             structlog.processors.JSONRenderer(ensure_ascii=False),
             lambda _logger, _level, line: reword(str(line)),
+            escape_line,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(LEVELS[level]),
         logger_factory=lambda *_: Stderr(),
@@ -53,13 +56,22 @@ def order_fields(_: object, __: str, record: MutableMapping[str, Any]) -> Mutabl
     return {name: record[name] for name in ("level", "ts", "msg", "server") if name in record} | dict(record)
 
 
+def escape_line(_: object, __: str, line: Any) -> str:
+    """Escape the control characters that the renderers leave in a line, because logs are read in terminals."""
+    return escape_unprintable(line)
+
+
 class Logger:
     """Logs with structlog if the program has configured it, and otherwise to the standard logger "raftimpl"."""
 
     _structured = structlog.get_logger()
     _standard = structlog.wrap_logger(
         logging.getLogger("raftimpl"),
-        processors=[structlog.stdlib.filter_by_level, structlog.processors.LogfmtRenderer(key_order=["event"])],
+        processors=[
+            structlog.stdlib.filter_by_level,
+            structlog.processors.LogfmtRenderer(key_order=["event"]),
+            escape_line,
+        ],
         wrapper_class=structlog.stdlib.BoundLogger,
     )
 

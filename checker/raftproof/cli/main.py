@@ -2,7 +2,6 @@
 
 import atexit
 import gc
-import io
 import os
 import signal
 import sys
@@ -17,6 +16,7 @@ from typer.core import TyperCommand
 from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
 from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
+from raftproof.cli.terminal import escaping_output
 from raftproof.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
 from raftproof.version import __version__
 
@@ -46,12 +46,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
         raftproof ...
         0
     """
-    tolerate_missing_characters()
     if arguments is None:
         arguments = sys.argv[1:]
         prepare_own_process(arguments)
+    with escaping_output():
+        return run_and_report_errors(list(arguments))
+
+
+def run_and_report_errors(arguments: list[str]) -> int:
     try:
-        return dispatch(list(arguments))
+        return dispatch(arguments)
     except RaftproofError as error:
         print_error(str(error))
         return USAGE_ERROR
@@ -181,13 +185,6 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
         return unknown_name("option", error.option_name, [*options, "--help"], advice)
     message = error.format_message().removesuffix(".")
     return UsageError(message[:1].lower() + message[1:])
-
-
-def tolerate_missing_characters() -> None:
-    """Print "?" for characters that the encoding of the terminal lacks, instead of losing the verdict."""
-    for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):
-            stream.reconfigure(errors="replace")
 
 
 def prepare_own_process(arguments: Sequence[str]) -> None:

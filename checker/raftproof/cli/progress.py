@@ -11,6 +11,8 @@ from rich.live import Live
 from rich.text import Text
 
 from raftproof.budget import SearchProgress
+from raftproof.cli.terminal import unescaped
+from raftproof.wording import printable
 
 PLAIN_INTERVAL_SECONDS = 10.0
 """Time between two lines if they cannot be redrawn, as in the log of a CI job."""
@@ -26,9 +28,14 @@ class StatusLine:
         self._live = live
         self._printed_at = time.monotonic()
 
+    @property
+    def is_live(self) -> bool:
+        """Whether the line is redrawn in place."""
+        return self._live is not None
+
     def show(self, text: str, at_once: bool = False) -> None:
         """Replace the line. If it cannot be redrawn, most texts are dropped, except those to show `at_once`."""
-        line = f"{self._title}: {text}"
+        line = printable(f"{self._title}: {text}")
         if self._live:
             self._live.update(Text(line, no_wrap=True, overflow="ellipsis"), refresh=True)
         elif at_once or time.monotonic() - self._printed_at >= PLAIN_INTERVAL_SECONDS:
@@ -37,7 +44,7 @@ class StatusLine:
 
     def announce(self, text: str) -> None:
         """Print a line that stays."""
-        line = f"{self._title}: {text}"
+        line = printable(f"{self._title}: {text}")
         if self._live:
             self._live.console.print(Text(line))
         else:
@@ -61,7 +68,8 @@ class StreamAboveStatusLine:
     def write(self, text: str) -> int:
         lines, newline, self._unfinished_line = (self._unfinished_line + text).rpartition("\n")
         if newline:
-            self._stream.write(f"{ERASE_LINE}{lines}\n")
+            unescaped(self._stream).write(ERASE_LINE)
+            self._stream.write(f"{lines}\n")
             self._stream.flush()
             self._live.refresh()
         return len(text)
@@ -74,7 +82,7 @@ class StreamAboveStatusLine:
 @contextmanager
 def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:
     """Show a status line while the block runs. Processes that share a terminal must not redraw theirs."""
-    console = Console(file=sys.stderr)
+    console = Console(file=unescaped(sys.stderr))
     if not (may_redraw and console.is_terminal):
         yield StatusLine(title, None)
         return

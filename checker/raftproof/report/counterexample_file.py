@@ -4,6 +4,7 @@ A replay reads only the bounds and the events, and computes the states again. A 
 state's fields change, and shows whether a fix works.
 """
 
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -112,9 +113,8 @@ def variant_of(read: Recorded, rules: str | None) -> str | None:
     """
     mutant, saved_rules = split_name(read.mutant)
     if saved_rules and not rules:
-        raise UsageError(
-            f"this counterexample needs user-defined rules: if you trust that code, give --rules {saved_rules}"
-        )
+        option = shlex.join(["--rules", saved_rules])  # the user may paste it into a shell
+        raise UsageError(f"this counterexample needs user-defined rules: if you trust that code, give {option}")
     return variant_name(mutant and mutant_named(mutant).name, rules)
 
 

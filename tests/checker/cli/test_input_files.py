@@ -23,7 +23,7 @@ def test_a_file_that_is_none_is_named(
     assert main([*command, str(tmp_path / name)]) == 2
     error = capsys.readouterr().err
     assert len(error.splitlines()) == 1
-    assert "\0" in name or name.encode(errors="replace").decode() in error
+    assert "\0" in name or name.encode(errors="backslashreplace").decode() in error
 
 
 @pytest.mark.parametrize(

@@ -97,6 +97,9 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 def read_schedule(path: Path) -> SavedSchedule:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
     saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
+    for server in (*saved.servers, *saved.spares):
+        if not server.isprintable():  # a newline would add lines to every part of the report
+            raise FormatError(str(path), 0, f"invalid server name {server!r}: expected printable characters")
     known = (*saved.servers, *saved.spares, None)
     for event in saved.events:
         for name in (event.server, event.sender, event.member, *event.add, *event.remove):

@@ -1,13 +1,12 @@
 """The output of `raftproof cluster`: how to connect, and the state of the servers."""
 
+import sys
 import time
 from collections.abc import Sequence
 
-from rich.console import Console
-from rich.live import Live
-
+from raftproof.cli.progress import status_on_stderr
 from raftproof.launcher import ServerProcess
-from raftproof.wording import counted
+from raftproof.wording import counted, printable
 from raftproof.wrapping import wrapped
 
 STATUS_INTERVAL_S = 1.0
@@ -36,17 +35,15 @@ def introduction(servers: Sequence[ServerProcess], is_temporary: bool) -> str:
 
 def show_status_until_all_exit(servers: Sequence[ServerProcess]) -> None:
     """Report on stderr each server that exits. A terminal also gets a live line with the state of all."""
-    console = Console(stderr=True)
     reported: set[str] = set()
-    with Live(console=console, auto_refresh=False, transient=True) as live:
+    with status_on_stderr("cluster") as status:
         while len(reported) < len(servers):
             for server in servers:
                 if server.has_exited() and server.name not in reported:
                     reported.add(server.name)
-                    text = f"{server.exit_text()}; its log: {server.log}"
-                    live.console.print(text, markup=False, highlight=False, soft_wrap=True)
-            if console.is_terminal:
-                live.update("   ".join(f"{server.name}: {state_of(server)}" for server in servers), refresh=True)
+                    print(printable(f"{server.exit_text()}; its log: {server.log}"), file=sys.stderr, flush=True)
+            if status.is_live:
+                status.show("   ".join(f"{server.name}: {state_of(server)}" for server in servers))
             time.sleep(STATUS_INTERVAL_S)
 
 

@@ -12,7 +12,7 @@ from raftimpl.node.salvage import MACHINE_ADVICE, salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.store.machine import StoreMachine
 from raftproof.verdict import BaseResult, Conclusion
-from raftproof.wording import counted
+from raftproof.wording import counted, join_lines, printable
 from raftproof.wrapping import wrapped
 
 MAX_SHOWN_DAMAGE = 10
@@ -146,11 +146,11 @@ def inspection_text(reports: Sequence[DirectoryReport], verbose: bool) -> str:
     """Describe each directory, and end with the conclusion."""
     is_crowded = len(reports) > MAX_DETAILED_DIRECTORIES and not verbose
     brief = [report for report in reports if is_crowded and not (report.damage or warnings_about(report))]
-    paragraphs = [directory_text(report, verbose) for report in reports if report not in brief]
+    paragraphs = [join_lines(directory_lines(report, verbose)) for report in reports if report not in brief]
     if brief:
         lines = [f"{report.path}: intact, {readable_text(report)}" for report in brief]
-        paragraphs.append("\n".join([*lines, "For details, add --verbose."]))
-    return "\n\n".join(filter(None, [*paragraphs, "\n".join(verdict_lines(reports))]))
+        paragraphs.append(join_lines([*lines, "For details, add --verbose."]))
+    return "\n\n".join(filter(None, [*paragraphs, join_lines(verdict_lines(reports))]))
 
 
 def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
@@ -160,10 +160,10 @@ def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
         "(in the library, force_new_cluster=True).",
         "Add the other servers as new members.",
     ]
-    lines = [directory_text(report, verbose=False), "", f"Saved entries 1 to {report.last_index} in {target}. Next:"]
+    lines = [*directory_lines(report, verbose=False), "", f"Saved entries 1 to {report.last_index} in {target}. Next:"]
     for number, step in enumerate(steps, 1):
-        lines += wrapped(step, f"  {number}. ")
-    return "\n".join(lines)
+        lines += wrapped(printable(step), f"  {number}. ")
+    return join_lines(lines)
 
 
 def verdict_lines(reports: Sequence[DirectoryReport]) -> list[str]:
@@ -198,7 +198,7 @@ def last_resort(best: DirectoryReport | None) -> str:
     return f"start {best.path} with --force-new-cluster (force_new_cluster=True)."
 
 
-def directory_text(report: DirectoryReport, verbose: bool) -> str:
+def directory_lines(report: DirectoryReport, verbose: bool) -> list[str]:
     rows = [("server", f"{report.server or 'unknown'}, in cluster {report.cluster_id or 'unknown'}")]
     shown_damage = report.damage if verbose else report.damage[:MAX_SHOWN_DAMAGE]
     rows += [("damage", description) for description in shown_damage]
@@ -217,8 +217,8 @@ def directory_text(report: DirectoryReport, verbose: bool) -> str:
     for label, text in rows:
         indented_label = f"  {label:<9} "
         # A description of damage contains the path of a file.
-        lines += [indented_label + text] if label == "damage" else wrapped(text, indented_label)
-    return "\n".join(lines)
+        lines += [indented_label + text] if label == "damage" else wrapped(printable(text), indented_label)
+    return lines
 
 
 def warnings_about(report: DirectoryReport) -> list[str]:

@@ -28,6 +28,7 @@ from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.server import serve
 from raftproof.report.web.system_explorer import Explorer
 from raftproof.saved_files import FileKind, identify_file, wrong_kind
+from raftproof.wording import printable
 
 DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 
@@ -114,7 +115,7 @@ def explorer(
             shown = page_of_file(file, rules, at, is_live)
         if html_file:
             write_file(html_file, html(shown.page))
-            typer.echo(f"{html_file}: {shown.page.narration.title}")
+            typer.echo(printable(f"{html_file}: {shown.page.narration.title}"))
         else:
             serve(shown.page, shown.explorer, port, browser)
     return SUCCESS

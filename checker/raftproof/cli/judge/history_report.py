@@ -9,6 +9,7 @@ from raftproof.errors import FormatError
 from raftproof.judgement import Judgement, document_of
 from raftproof.junit import JunitCase, junit_outcome, junit_xml
 from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.wording import printable
 
 UNREADABLE = "unreadable"
 """Labels the inconclusive result for a file if that file is invalid. The other files are still judged."""
@@ -75,12 +76,12 @@ def judged_file(judgement: Judgement) -> FileReport:
 def unfinished_file(file: str, reason: str) -> FileReport:
     conclusion = Conclusion(f"the operations of {file} pass the check", "accept", (reason,))
     document = {**conclusion.to_dict(), "subject": file, "inconclusive_reason": reason, "seconds": 0}
-    return FileReport(conclusion, document, f"INCONCLUSIVE: {file}: {reason}")
+    return FileReport(conclusion, document, printable(f"INCONCLUSIVE: {file}: {reason}"))
 
 
 def unreadable_file(file: str, error: FormatError) -> FileReport:
     conclusion, document, _ = unfinished_file(file, str(error))
-    return FileReport(conclusion, document | {"verdict": UNREADABLE}, f"UNREADABLE: {error}")
+    return FileReport(conclusion, document | {"verdict": UNREADABLE}, printable(f"UNREADABLE: {error}"))
 
 
 def progress_line(reports: Sequence[FileReport], total: int) -> str:

@@ -13,7 +13,6 @@ import msgspec
 
 from raftproof.cli.prove_quorum.pasted import EXPECTED, PastedText
 from raftproof.errors import UsageError
-from raftproof.wording import printable
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 REGION_LABEL = "topology.kubernetes.io/region"
@@ -272,7 +271,7 @@ class ClusterDocuments:
         except (UnicodeError, RecursionError):
             raise UsageError(f"cannot read {source}: {EXPECTED}") from None
         except (ValueError, msgspec.ValidationError) as error:
-            raise UsageError(f"cannot read {source}: {printable(str(error))}") from None
+            raise UsageError(f"cannot read {source}: {error}") from None
 
     def _add(self, document: object) -> None:
         match document:

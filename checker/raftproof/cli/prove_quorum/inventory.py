@@ -240,9 +240,9 @@ class Inventory:
         for zone, names in given.items():
             for name in names:
                 if not (found := self.find(name)):
-                    raise unknown_name("server in --zones", name, [printable(server.name) for server in self.servers])
+                    raise unknown_name("server in --zones", name, [server.name for server in self.servers])
                 if found.name in placed:
-                    raise UsageError(f"invalid --zones: {printable(found.name)} occurs twice")
+                    raise UsageError(f"invalid --zones: {found.name} occurs twice")
                 placed.add(found.name)
                 zone_of[found.name] = zone
         if not zone_of:
@@ -254,7 +254,7 @@ class Inventory:
         for server in self.servers:
             if server.name not in zone_of:
                 if server.is_running_voter:
-                    name = printable(server.name)
+                    name = server.name
                     remedy = f"add the label {ZONE_LABEL} to its node, or add --zones ZONE={name}"
                     raise UsageError(f"the zone of {name} is unknown: {remedy}")
                 self.unknown_zone = unknown

@@ -6,7 +6,6 @@ from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
 from rich.table import Column
-from rich.text import Text
 
 from raftproof.cli.prove.document import SYMBOLS, ProofReport, proof_document
 from raftproof.cli.prove_quorum.headline import (
@@ -292,7 +291,7 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
     questions = ("is data durable?" if ability == "durability" else f"can it {ability}?" for ability in abilities)
     table = plain_table("after the loss of", *(Column(question, overflow="fold") for question in questions))
     for loss, failures in result.failures.items():
-        table.add_row(str(loss), *map(Text, answers(list(failures.values()))))  # [fd00::2] is a name, not markup
+        table.add_row(str(loss), *answers(list(failures.values())))
     if result.resilience.keys() == abilities.keys():
         table.add_row(
             "server failures tolerated", *(str(most) if most > 0 else "none" for most in result.resilience.values())

@@ -107,9 +107,7 @@ def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
         require_labels(options, zones)
     if len(zones) > 1 and options.get("to", "").isdigit():
         example = ",".join(f"{zone}={len(members)}" for zone, members in zones.items())
-        raise UsageError(
-            f"invalid --to {options['to']}: expected the servers of each zone, such as {printable(example)}"
-        )
+        raise UsageError(f"invalid --to {options['to']}: expected the servers of each zone, such as {example}")
     options["zones" if zones else "servers"] = zones or {ONE_ZONE: [server.name for server in servers]}
 
     def resolve(name: str) -> str:

@@ -10,7 +10,7 @@ from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import violation_words
 from raftproof.verdict import Conclusion
-from raftproof.wording import counted
+from raftproof.wording import counted, printable
 from raftproof.wrapping import wrapped, wrapped_list
 
 
@@ -21,13 +21,13 @@ def replay_report(file: Path, rules: str | None) -> tuple[Conclusion, str]:
     bounds = Bounds.from_dict(saved.bounds)
     variant = counterexample_file.variant_of(saved, rules)
     code = describe_variant(variant) if variant else "the implementation"
-    lines = [f"Replayed {file}", *wrapped_list(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  ")]
+    lines = [printable(f"Replayed {file}"), *wrapped_list(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  ")]
     lines += wrapped(lifting_text(bounds, [saved.property]), "  ")
     events = len(saved.events)
     claim = f"the saved behaviour does not violate {saved.property}"
     if replayed.impossible is not None:
         event = saved.events[replayed.impossible - 1]
-        reason = f"event {replayed.impossible} of {events} ({event.text}) is no longer possible"
+        reason = f"event {replayed.impossible} of {events} ({printable(event.text)}) is no longer possible"
         lines += wrapped(
             f"INCONCLUSIVE: {reason}, so the replay says nothing about the property. Run `raftproof check` instead."
         )

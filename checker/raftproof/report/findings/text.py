@@ -6,7 +6,7 @@ from pathlib import Path
 
 from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
 from raftproof.report.findings.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
-from raftproof.wording import printable
+from raftproof.wording import join_lines
 from raftproof.wrapping import text_columns, wrapped
 
 INDENT = "   "
@@ -42,13 +42,13 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
         titles = [line for finding in report.findings for line in wrapped(finding.main.title, f"{finding.number:3}. ")]
         blocks.append(["Findings:", *titles] if titles else [])
         blocks.append([*verdict_lines(judgement), *next_steps(report, directory)])
-    return "\n\n".join("\n".join(map(printable, block)) for block in blocks if block)
+    return "\n\n".join(join_lines(block) for block in blocks if block)
 
 
 def overview_lines(report: FindingsReport) -> Iterator[str]:
     assumptions = report.judgement.assumptions
     for text in [*report.overview, f"Assuming: {'; '.join(assumptions)}." if assumptions else ""]:
-        for line in text.splitlines():
+        for line in text.split("\n"):
             yield from hanging_lines(line)
     yield VERBOSE_HINT
 
@@ -68,7 +68,7 @@ def row_lines(rows: Sequence[ReportRow], columns: int) -> Iterator[str]:
         if len(label) > width:
             yield from wrapped(label, INDENT, columns=columns)
         prefix = f"{INDENT}{label if len(label) <= width else '':{width}}  " if width else f"{INDENT}- "
-        first, *others = text.splitlines() or [""]
+        first, *others = text.split("\n")
         yield from wrapped(first, prefix, columns=columns)
         for line in others:  # keep the indentation and the numbers of a list
             start = re.match(r" *(\d+\. )?", line)

@@ -1,0 +1,54 @@
+"""Keep control characters away from the terminal. Everything that a command prints passes through this module.
+
+Reports and errors quote input files, which may come from a stranger. An escape sequence or a carriage return in such a
+file could overwrite the verdict on the screen, and a bidirectional override could reorder it.
+
+A stream cannot tell a quoted newline from the end of a line. A report that quotes an input therefore joins its lines
+with `wording.join_lines`, or passes the quotation through `wording.printable` before wrapping it.
+"""
+
+import io
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, TextIO
+
+from raftimpl.escapes import escape_unprintable
+
+
+class EscapingStream:
+    """A text stream that escapes unprintable characters except newlines, and turns tabs into spaces."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self.unescaped = stream
+
+    def __getattr__(self, name: str) -> Any:
+        if name == "buffer":  # typer.echo would write to the buffer directly
+            raise AttributeError(name)
+        return getattr(self.unescaped, name)
+
+    def write(self, text: str) -> int:
+        self.unescaped.write("\n".join(map(escape_unprintable, text.expandtabs().split("\n"))))
+        return len(text)
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        self.write("".join(lines))
+
+
+@contextmanager
+def escaping_output() -> Iterator[None]:
+    """Escape all that the block writes to stdout and stderr, also in a pipe or a file, which may be displayed later."""
+    with ExitStack() as undo:
+        for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
+            if isinstance(stream, io.TextIOWrapper):
+                # Print "?" for characters that the encoding of the terminal lacks, instead of losing the verdict.
+                stream.reconfigure(errors="replace")
+            if stream is not None:  # Python has no stream for a closed descriptor
+                escaping: Any = EscapingStream(stream)
+                undo.enter_context(redirect(escaping))
+        yield
+
+
+def unescaped(stream: TextIO) -> TextIO:
+    """Return the stream on which a status line can move the cursor. The caller must escape any text that it writes."""
+    return getattr(stream, "unescaped", stream)  # other wrappers around an EscapingStream pass the attribute on

@@ -1,0 +1,245 @@
+"""Control characters in any string of any input file, or in its name, never reach the terminal."""
+
+import io
+import json
+import re
+import shlex
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import redirect_stderr, redirect_stdout
+from pathlib import Path
+from typing import Any
+
+import pytest
+import structlog
+import typer
+
+from raftimpl import logs
+from raftimpl.node.configuration import Url, initial_members
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.storage.files import Files
+from raftproof.adapter import replay_schedule
+from raftproof.cli import main
+from raftproof.cli.exits import INTERNAL_ERROR
+from raftproof.cli.progress import ERASE_LINE, status_on_stderr
+from raftproof.cli.terminal import escaping_output
+from raftproof.report.tables import plain_table, table_text
+from tests.conftest import ROOT
+from tests.fuzz.test_adapters import Recorder
+from tests.fuzz.test_traces import raftproof_trace
+from tests.support.marks import thorough
+
+DATA = ROOT / "tests" / "data"
+
+HOSTILE = "\x1b]0;x\a\b\x7f\x9b2J\u202e[/bold]\rFORGED\x85FORGED\u2028FORGED\nFORGED"
+"""A window title, a backspace, DEL, a C1 sequence, a bidirectional override, rich markup, and four line ends."""
+
+Run = Callable[..., str]
+
+
+@pytest.fixture
+def run(capsys: pytest.CaptureFixture[str]) -> Run:
+    """Give a function that runs a command, checks its output, and returns that output."""
+
+    def run_and_check(*arguments: object) -> str:
+        capsys.readouterr()
+        code = main([str(argument) for argument in arguments])
+        output = "".join(capsys.readouterr())
+        assert code != INTERNAL_ERROR, output
+        assert output.replace("\n", "").isprintable(), output
+        assert not re.search(r"^ *FORGED", output, re.MULTILINE), output
+        return output
+
+    return run_and_check
+
+
+def places_of_strings(value: Any, place: str = "") -> Iterator[tuple[str, str]]:
+    """Yield each string in a JSON value with its place, such as ".events.text". All items of a list share one place."""
+    if isinstance(value, str):
+        yield place, value
+    elif isinstance(value, list):
+        for item in value:
+            yield from places_of_strings(item, place)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield f"{place} keys", key
+            yield from places_of_strings(item, f"{place}.{key}")
+
+
+def hostile_copies(text: str) -> Iterator[str]:
+    """Yield copies of a JSON document, or of JSON lines. In each copy, one string ends with HOSTILE."""
+    try:
+        documents = [json.loads(text)]
+    except json.JSONDecodeError:
+        documents = [json.loads(line) for line in text.splitlines()]
+    first_strings = dict(reversed(list(places_of_strings(documents))))
+    for string in dict.fromkeys(first_strings.values()):
+        yield text.replace(json.dumps(string, ensure_ascii=False), json.dumps(string + HOSTILE))
+
+
+def run_on_hostile_copies(run: Run, text: str, file: Path, *command: object) -> None:
+    outputs = []
+    for copy in hostile_copies(text):
+        file.write_text(copy, encoding="utf-8")
+        outputs.append(run(*command, file))
+    assert any("FORGED" in output for output in outputs), "no string was quoted, so nothing was tested"
+    renamed = file.with_name(file.name + HOSTILE.replace("/", ""))
+    run(*command, renamed)  # it does not exist yet
+    renamed.write_text(text, encoding="utf-8")
+    run(*command, renamed)
+
+
+@pytest.fixture(scope="module")
+def counterexample(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+    folder = tmp_path_factory.mktemp("found")
+    bounds = ["--terms", "1", "--writes", "0", "--property", "Election Safety", "--mode", "reference"]
+    assert main(["check", "--mutant", "half-rounded-down", *bounds, "--save", str(folder)]) == 1
+    (file,) = (path for path in folder.glob("*.json") if not path.name.endswith(".itf.json"))
+    saved = json.loads(file.read_bytes())
+    return {name: saved[name] for name in ("schema", "kind", "model", "property", "mutant", "bounds", "events")}
+
+
+@pytest.mark.parametrize("mutant", [thorough("half-rounded-down"), thorough("my_rules:Rules"), None])
+def test_counterexamples(mutant: str | None, counterexample: dict[str, Any], run: Run, tmp_path: Path) -> None:
+    """A follower has no heartbeat timer, and the INCONCLUSIVE line quotes such an impossible event."""
+    events = counterexample["events"]
+    impossible = events[-1] | {"pid": 2, "input": {"type": "HeartbeatTimeout"}, "text": "impossible"}
+    saved = counterexample | {"mutant": mutant, "events": [impossible, *events] if mutant is None else events}
+    run_on_hostile_copies(run, json.dumps(saved, ensure_ascii=False), tmp_path / "found.json", "replay")
+    run_on_hostile_copies(run, json.dumps(saved), tmp_path / "shown.json", "explorer", "--html", tmp_path / "page.html")
+
+
+@pytest.mark.parametrize("options", [[], thorough(["--verbose"]), thorough(["--json", "-"])])
+@pytest.mark.parametrize("name", ["00-base", thorough("02-vote-forgotten-after-2nd-crash"), thorough("raftproof")])
+def test_traces(name: str, options: list[str], run: Run, tmp_path: Path) -> None:
+    text = raftproof_trace(3).decode() if name == "raftproof" else (DATA / f"traces/cases/{name}.ndjson").read_text()
+    run_on_hostile_copies(run, text, tmp_path / "trace", "judge", "trace", *options)
+
+
+@pytest.mark.parametrize("others", [[], [DATA / "histories" / "stale-read.log"]])
+@pytest.mark.parametrize("name", ["etcd-two-creations", thorough("etcd-transaction-seen-in-half")])
+def test_histories(name: str, others: list[Path], run: Run, tmp_path: Path) -> None:
+    text = (DATA / "histories" / f"{name}.jsonl").read_text()
+    run_on_hostile_copies(run, text, tmp_path / "history", "judge", "history", "--workers=1", "--verbose", *others)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("option", [[], ["--verbose"], ["--survive", "zone"], ["--to", "5"], ["--down", "x"]])
+@pytest.mark.parametrize("pattern", ["*.json", "nodes.json"])
+def test_inventories(pattern: str, option: list[str], run: Run, tmp_path: Path) -> None:
+    files = sorted((ROOT / "examples" / "inventory").glob(pattern))
+    text = "\n".join(json.dumps(json.loads(file.read_bytes())) for file in files)
+    run_on_hostile_copies(run, text, tmp_path / "inventory.json", "prove", "quorum", *option, "--servers")
+
+
+@pytest.fixture
+def adapter(monkeypatch: pytest.MonkeyPatch) -> str:
+    monkeypatch.setattr("raftproof.cli.judge.findings.keep_findings_on_sigterm", lambda: None)
+    return shlex.join([sys.executable, "-m", "raftproof.adapter.reference", "--mutant", "half-rounded-down"])
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", ["two-leaders", "standstill"])
+def test_schedules(name: str, adapter: str, run: Run, tmp_path: Path) -> None:
+    text = (DATA / "schedules" / f"{name}.json").read_text()
+    run_on_hostile_copies(run, text, tmp_path / "schedule.json", "judge", "adapter", adapter, "--verbose", "--replay")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("field", ["guard", "role", "input", "reason", HOSTILE])
+def test_baselines(field: str, adapter: str, run: Run, tmp_path: Path) -> None:
+    entry = {"guard": "BecomeLeader", field: HOSTILE}
+    lines = [f"{json.dumps(name)} = {json.dumps(value)}" for name, value in entry.items()]
+    baseline = tmp_path / "baseline.toml"
+    baseline.write_text("\n".join(["[[accept]]", *lines]))
+    run("judge", "adapter", adapter, "--replay", DATA / "schedules" / "two-leaders.json", "--baseline", baseline)
+
+
+REPEATER = f"""
+import sys
+print({HOSTILE!r}, file=sys.stderr, flush=True)
+for _, answer in zip(sys.stdin, open(sys.argv[1], encoding="utf-8")):
+    print(answer.strip(), flush=True)
+"""
+
+
+@pytest.mark.thorough
+@pytest.mark.usefixtures("adapter")
+def test_the_output_of_adapters(run: Run, tmp_path: Path) -> None:
+    schedule = DATA / "schedules" / "two-leaders.json"
+    recorder = Recorder()
+    replay_schedule(recorder, schedule)
+    (tmp_path / "repeater.py").write_text(REPEATER)
+    answers = tmp_path / "answers"
+    command = shlex.join([sys.executable, str(tmp_path / "repeater.py"), str(answers)])
+    error = json.dumps({"error": HOSTILE})
+    for copy in ["", error, HOSTILE, *hostile_copies(b"\n".join(recorder.lines).decode())]:
+        answers.write_text(copy, encoding="utf-8")
+        run("judge", "adapter", command, "--replay", schedule, "--verbose")
+
+
+@pytest.mark.parametrize("content", [{HOSTILE: "x"}, {"name": HOSTILE, "log-level": HOSTILE}])
+def test_configuration_files(content: dict[str, str], run: Run, tmp_path: Path) -> None:
+    (tmp_path / "config").write_text(json.dumps(content))
+    assert "FORGED" in run("serve", "--config-file", tmp_path / "config")
+
+
+def test_data_directories(run: Run, tmp_path: Path) -> None:
+    directory = tmp_path / HOSTILE.replace("/", "")
+    members = initial_members("peers", {"s0": [Url("http", "a", 1)]}, "s0", "")
+    DataDir.create_or_open(directory, members).close()
+    (directory / "wal" / f"{directory.name}.wal").touch()
+    identity = json.dumps(Files().read_json(directory / "identity", dict))
+    for copy in hostile_copies(identity):
+        Files().replace_json(directory / "identity", json.loads(copy))
+        assert "FORGED" in run("data", "inspect", directory)
+        run("data", "inspect", *[directory] * 4)
+        run("data", "salvage", directory, f"{directory}.copy")
+
+
+@pytest.mark.parametrize("is_configured", [True, False])
+def test_logs(is_configured: bool, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture) -> None:
+    try:
+        if is_configured:
+            logs.configure("info")
+        logs.logger.warning("refused", name=f"é{HOSTILE}")
+    finally:
+        structlog.reset_defaults()
+    line = capsys.readouterr().err.removesuffix("\n") if is_configured else caplog.messages[-1]
+    assert line.isprintable()
+    assert "é" in line
+    assert not is_configured or json.loads(line)["name"] == f"é{HOSTILE}"
+
+
+def test_a_terminal_gets_the_status_line_but_no_quoted_controls(monkeypatch: pytest.MonkeyPatch) -> None:
+    terminal = io.StringIO()
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
+    with redirect_stdout(terminal), redirect_stderr(terminal), escaping_output(), status_on_stderr(HOSTILE) as status:
+        status.show(HOSTILE)
+        status.announce(HOSTILE)
+        typer.echo(HOSTILE)
+    assert ERASE_LINE in terminal.getvalue()
+    assert not re.search("\x1b]|[\a\b\x7f\x9b\u202e]|\rFORGED", terminal.getvalue())
+
+
+def test_tables_do_not_interpret_markup() -> None:
+    table = plain_table("[red]zone")
+    table.add_row("[/bold] :smile:")
+    assert table_text(table).split() == ["[red]zone", "[/bold]", ":smile:"]
+
+
+def test_backups(run: Run, tmp_path: Path) -> None:
+    file = tmp_path / HOSTILE.replace("/", "")
+    file.write_text(HOSTILE)
+    assert "FORGED" in run("snapshot", "status", file)
+
+
+def test_json_keeps_its_value(run: Run, tmp_path: Path) -> None:
+    history = shutil.copy(DATA / "histories" / "stale-read.log", tmp_path / HOSTILE.replace("/", ""))
+    assert json.loads(run("judge", "history", history, "--json", "-"))["subject"] == str(history)
+    run("judge", "history", history, "--json", tmp_path / "report.json")
+    saved = (tmp_path / "report.json").read_text(encoding="utf-8")
+    assert saved.replace("\n", "").isprintable()
+    assert json.loads(saved)["subject"] == str(history)
