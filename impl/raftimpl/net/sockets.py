@@ -3,7 +3,6 @@
 import asyncio
 import errno
 import socket
-import ssl
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
@@ -11,6 +10,7 @@ from typing import Any
 
 from raftimpl.net.forks import PrivateSocket
 from raftimpl.net.threads import to_thread
+from raftimpl.net.tls import RenewingContext
 
 BACKLOG = 100
 """Connections that the kernel queues until they are accepted; as in asyncio."""
@@ -92,13 +92,14 @@ class Resolver:
 
 
 async def open_connection(
-    host: str, port: int, addresses: SocketAddresses, tls: ssl.SSLContext | None
+    host: str, port: int, addresses: SocketAddresses, tls: RenewingContext | None
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Connect to the first of a host's addresses that accepts. Raises OSError."""
     if isinstance(asyncio.get_running_loop(), SimulatedNetwork):
         return await asyncio.open_connection(host, port, ssl=tls)
     connection = await connect_to_any(addresses)
-    return await asyncio.open_connection(sock=connection, ssl=tls, server_hostname=host if tls else None)
+    context = tls.for_socket(connection) if tls else None
+    return await asyncio.open_connection(sock=connection, ssl=context, server_hostname=host if tls else None)
 
 
 async def connect_to_any(addresses: SocketAddresses) -> PrivateSocket:

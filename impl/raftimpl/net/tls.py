@@ -1,11 +1,25 @@
-"""TLS with the same options as etcd. Renewed files are used for new connections, without a restart."""
+"""TLS with the same options as etcd, for the client port and the peer port.
 
+Renewed files are used for new connections, without a restart. There are no users or revocation lists, so expiry is the
+only way to end the access of one certificate. Therefore, every connection begins with a full handshake, and ends when a
+certificate that authenticated the other side expires.
+"""
+
+import asyncio
+import socket
 import ssl
+import weakref
 from contextlib import suppress
+from math import inf
 from pathlib import Path
-from typing import Any, NamedTuple
+from time import time
+from typing import Any, NamedTuple, cast
 
 from raftimpl.logs import logger
+from raftimpl.net.failures import RateLimitedWarning
+
+CLOCK_CHECK_S = 10.0
+"""Timers notice neither a change of the date nor a suspended machine, so an idle connection checks the date too."""
 
 
 class TlsFiles(NamedTuple):
@@ -21,7 +35,7 @@ class TlsFiles(NamedTuple):
     key: Path
     trusted_ca: Path | None = None
 
-    def context(self, protocol: Any = ssl.PROTOCOL_TLS_SERVER) -> ssl.SSLContext:
+    def context(self, protocol: Any = ssl.PROTOCOL_TLS_SERVER) -> "RenewingContext":
         """Return an SSL context for use with asyncio. The context reloads the TLS files whenever they change.
 
         By default, the context is for the server side of a connection. For the client side, pass
@@ -60,8 +74,17 @@ class RenewingContext(ssl.SSLContext):
         self._files = files
         self._contents = files.contents()
         self._current = files.load(protocol)
+        self._warn_expired = RateLimitedWarning("closed a connection because a certificate has expired")
+
+    def for_socket(self, connected: socket.socket | None) -> ssl.SSLContext:
+        """Return the context for one connection. With its socket, it can send alerts, and end while it is idle."""
+        self._reload_if_changed()
+        return SingleUseContext(self.protocol, self._current, connected, self._warn_expired)
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        return self.for_socket(None).wrap_bio(*arguments, **options)
+
+    def _reload_if_changed(self) -> None:
         contents = self._files.contents()
         if contents != self._contents:
             self._contents = contents
@@ -71,4 +94,147 @@ class RenewingContext(ssl.SSLContext):
                 logger.info("loaded renewed TLS files", cert=cert)
             except OSError as error:
                 logger.warning("invalid new TLS files: the old ones stay in use", cert=cert, error=str(error))
-        return self._current.wrap_bio(*arguments, **options)
+
+
+class TlsConnection(ssl.SSLObject):
+    """The TLS state of one connection. It tells the other side why a handshake fails, and enforces expiry."""
+
+    connected: socket.socket | None
+    outgoing: ssl.MemoryBIO
+    warn_expired: RateLimitedWarning
+
+    expires_at = inf
+    """When the first certificate in the other side's chain expires, in seconds since the epoch."""
+    _expiry_reason = ""
+    _has_expired = False
+
+    def do_handshake(self) -> None:
+        try:
+            super().do_handshake()
+        except ssl.SSLWantReadError:
+            raise
+        except ssl.SSLError:
+            # OpenSSL has prepared an alert with the reason, but asyncio and uvloop would close without sending it.
+            if self.connected:
+                with suppress(OSError):
+                    self.connected.send(self.outgoing.read())
+            raise
+        if self.getpeercert():
+            self._note_expiry()
+            self._watch_expiry()
+
+    def read(self, *arguments: Any) -> Any:
+        if time() >= self.expires_at:  # after a pause of the process, data arrives before the timer fires
+            self._expire()
+            raise ConnectionAbortedError(self._expiry_reason)
+        return super().read(*arguments)
+
+    def _note_expiry(self) -> None:
+        # The chain includes the authorities. `SSLObject.get_verified_chain` is new in Python 3.13, and omits the dates.
+        chain = [certificate.get_info() for certificate in self._sslobj.get_verified_chain()]  # type: ignore[attr-defined]
+        first = min(chain, key=lambda certificate: ssl.cert_time_to_seconds(certificate["notAfter"]))
+        subject = ", ".join(f"{kind}={name}" for part in first["subject"] for kind, name in part)
+        self.expires_at = ssl.cert_time_to_seconds(first["notAfter"])
+        self._expiry_reason = f"the certificate '{subject}' expired on {first['notAfter']}"
+
+    def _watch_expiry(self) -> None:
+        if self.connected is None or self.connected.fileno() < 0:
+            return
+        remaining_s = self.expires_at - time()
+        if remaining_s <= 0:
+            self._expire()
+            return
+        watch = weakref.WeakMethod(self._watch_expiry)  # the timer must not keep the buffers of a closed connection
+
+        def watch_again() -> None:
+            if method := watch():
+                method()
+
+        asyncio.get_running_loop().call_later(min(remaining_s, CLOCK_CHECK_S), watch_again)
+
+    def _expire(self) -> None:
+        """Log the expiry, and shut the socket down. The event loop then closes the connection."""
+        if self.connected is None or self._has_expired:
+            return
+        self._has_expired = True
+        with suppress(OSError):  # the other side has closed the connection first
+            self.warn_expired(self.connected.getpeername()[:2], reason=self._expiry_reason)
+            self.connected.shutdown(socket.SHUT_RDWR)
+
+
+class SingleUseContext(ssl.SSLContext):
+    """The context of one connection, which borrows the certificates of the `loaded` context.
+
+    A resumed session would skip the verification of the certificate. Python can turn off session tickets, but not the
+    cache of session ids for TLS 1.2. OpenSSL keeps that cache in the context that has created the connection, so with a
+    new context for each connection, there is never a session to resume. Borrowing avoids parsing the files each time.
+    """
+
+    sslobject_class = TlsConnection
+
+    def __init__(
+        self, protocol: Any, loaded: ssl.SSLContext, connected: socket.socket | None, warn_expired: RateLimitedWarning
+    ) -> None:
+        self._loaded = loaded
+        self._connected = connected
+        self._warn_expired = warn_expired
+        self.minimum_version = loaded.minimum_version
+        self.verify_mode = loaded.verify_mode
+        if protocol == ssl.PROTOCOL_TLS_SERVER:  # no other connection could read the tickets
+            self.options |= ssl.OP_NO_TICKET
+            self.num_tickets = 0
+
+    def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *arguments: Any, **options: Any) -> Any:
+        connection = cast("TlsConnection", super().wrap_bio(incoming, outgoing, *arguments, **options))
+        connection.context = self._loaded
+        connection.connected = self._connected
+        connection.outgoing = outgoing
+        connection.warn_expired = self._warn_expired
+        return connection
+
+
+def seconds_until_expiry(writer: asyncio.StreamWriter) -> float:
+    """Return how long the other side of a connection remains authenticated; infinity if it has no certificate."""
+    connection: TlsConnection | None = writer.get_extra_info("ssl_object")
+    return connection.expires_at - time() if connection else inf
+
+
+def is_alert(error: BaseException) -> bool:
+    """Return whether an error is a refusal by the other side, such as TLSV1_ALERT_UNKNOWN_CA."""
+    return "_ALERT_" in openssl_reason(error)
+
+
+def openssl_reason(error: BaseException) -> str:
+    return str(getattr(error, "reason", "")) if isinstance(error, ssl.SSLError) else ""
+
+
+def describe_error(error: BaseException) -> str:
+    """Return why a connection has failed. For TLS errors, say what OpenSSL's text leaves open."""
+    text = str(error).partition(" (_ssl.c:")[0] or type(error).__name__
+    if is_alert(error):
+        return f"the other side refuses this server's certificate or TLS settings: {text}"
+    if openssl_reason(error) in ("HTTP_REQUEST", "WRONG_VERSION_NUMBER"):
+        return f"the other side does not seem to use TLS: {text}"
+    return text
+
+
+class HandshakeLog:
+    """Logs why incoming connections fail before they can be used. `port` is "client" or "peer".
+
+    Each kind of failure has its own rate limit, so a flood of garbage cannot hide a refused certificate.
+    """
+
+    def __init__(self, port: str) -> None:
+        self._port = port
+        self._warn_refused = RateLimitedWarning("refused a certificate")
+        self._warn_alert = RateLimitedWarning("the other side aborted a TLS handshake")
+        self._warn_failed = RateLimitedWarning("a connection failed before it could be used")
+
+    def log_failure(self, remote: tuple[str, int], error: OSError) -> None:
+        if openssl_reason(error) in ("CERTIFICATE_VERIFY_FAILED", "PEER_DID_NOT_RETURN_A_CERTIFICATE"):
+            warn = self._warn_refused
+        elif is_alert(error):
+            warn = self._warn_alert
+        else:
+            warn = self._warn_failed
+        warn(remote, port=self._port, error=describe_error(error))

@@ -7,7 +7,6 @@ import asyncio
 import re
 import resource
 import socket
-import ssl
 import sys
 from collections.abc import Iterable
 from functools import partial
@@ -20,6 +19,7 @@ from raftimpl.http2.frames import PREFACE
 from raftimpl.http2.transport import Accept, Http2Connection
 from raftimpl.net.failures import RateLimitedWarning, report_failure
 from raftimpl.net.listener import Address, Listener
+from raftimpl.net.tls import HandshakeLog, RenewingContext
 
 HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
 
@@ -50,10 +50,10 @@ class Connections:
         self.http2: set[Http2Connection] = set()
         self.budgets = SharedBudgets(self.known)
         self.listener = Listener(self._accept, "no connection can be accepted")
-        self._tls: ssl.SSLContext | None = None
+        self._tls: RenewingContext | None = None
         self._handshakes: set[asyncio.Task[Any]] = set()
         self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
-        self._warn_failed = RateLimitedWarning("a connection failed before it could be used")
+        self._handshake_log = HandshakeLog("client")
 
     def __len__(self) -> int:
         return len(self.undetected) + len(self.http1) + len(self.http2)
@@ -62,7 +62,7 @@ class Connections:
         """Return the connections whose protocol is known."""
         return [*self.http1, *self.http2]
 
-    async def listen(self, addresses: Iterable[Address], tls: ssl.SSLContext | None) -> None:
+    async def listen(self, addresses: Iterable[Address], tls: RenewingContext | None) -> None:
         """Accept connections at these addresses. Raises OSError if one is not available."""
         self._tls = tls
         for host, port in addresses:
@@ -81,14 +81,15 @@ class Connections:
         if len(self) >= self.max_connections:
             connected.close()
             self.refused += 1
-            self._warn_refused(most=self.max_connections, refused=self.refused)
+            self._warn_refused(most=self.max_connections)
             return
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         if sys.platform == "linux":
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
         sniffer = ProtocolSniffer(self)
         loop = asyncio.get_running_loop()
-        task = loop.create_task(loop.connect_accepted_socket(lambda: sniffer, connected, ssl=self._tls))
+        context = self._tls.for_socket(connected) if self._tls else None
+        task = loop.create_task(loop.connect_accepted_socket(lambda: sniffer, connected, ssl=context))
         self._handshakes.add(task)
         task.add_done_callback(partial(self._on_handshake, connected, remote, sniffer))
 
@@ -100,7 +101,7 @@ class Connections:
         error = None if task.cancelled() else task.exception()
         if isinstance(error, OSError):
             sniffer.forget()
-            self._warn_failed(remote=f"{remote[0]}:{remote[1]}", error=str(error) or type(error).__name__)
+            self._handshake_log.log_failure(remote, error)
         elif task.cancelled() or error is not None:
             sniffer.forget()
             connected.close()

@@ -2,10 +2,11 @@
 
 import asyncio
 import socket
-import ssl
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from math import inf
 from random import Random, SystemRandom
+from time import time
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -15,8 +16,9 @@ from raftimpl.core.flow import WINDOW
 from raftimpl.core.raft import MAX_APPEND_BYTES
 from raftimpl.core.types import Message
 from raftimpl.logs import logger
-from raftimpl.net.failures import report
+from raftimpl.net.failures import RateLimitedWarning, report
 from raftimpl.net.sockets import Resolver, open_connection
+from raftimpl.net.tls import RenewingContext, describe_error, seconds_until_expiry
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.membership import MembershipView
@@ -31,8 +33,8 @@ MIN_RETRY_DELAY_S = 0.05
 NO_EPOCHS = (0,)
 """For questions. Their receiver may be any machine, which could impersonate this server with its epochs."""
 
-REPEATED_LOG_INTERVAL_S = 60.0
-"""An unchanged connection error is logged again after this time."""
+MIN_RENEWAL_WAIT_S = 0.25
+"""A link whose certificates are about to expire is not replaced more often than this."""
 
 MAX_BUFFERED_BYTES = 2 * WINDOW * MAX_APPEND_BYTES
 """Bytes waiting to be sent to one server. Beyond it, messages are dropped; flow control keeps entries below it."""
@@ -84,7 +86,7 @@ class Dialer:
         own: Members,
         directory: DataDir,
         client_urls: tuple[str, ...],
-        tls: ssl.SSLContext | None = None,
+        tls: RenewingContext | None = None,
         random: Random | None = None,
         given_urls: Mapping[str, tuple[str, ...]] | None = None,
     ) -> None:
@@ -106,6 +108,8 @@ class Dialer:
         self._dialing: dict[int, int] = {}  # token -> the server to connect to
         self.accepts_reports: dict[int, bool] = {}
         """By server, what its latest answer to a handshake has said."""
+        self.expires_at: dict[int, float] = {}
+        """By server, when a certificate of the latest connection expires, in Unix time; infinity without TLS."""
         self.distrusted_by: dict[int, str] = {}
         self.distrusted: Callable[[Mapping[int, str]], None] = lambda _: None
         self.removed: Callable[[], None] = lambda: None
@@ -195,6 +199,7 @@ class Dialer:
         finally:
             del self._dialing[token]
         self.accepts_reports[to] = answer.accepts_reports
+        self.expires_at[to] = time() + min(seconds_until_expiry(writer), answer.expires_in_s)
         return reader, writer
 
     def _require_accepted(
@@ -265,43 +270,57 @@ def valid_urls(member: Member) -> tuple[str, ...]:
 
 
 async def shake_hands(
-    url: str, handshake: protocol.Handshake, tls: ssl.SSLContext | None, resolver: Resolver
+    url: str, handshake: protocol.Handshake, tls: RenewingContext | None, resolver: Resolver
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, protocol.HandshakeAnswer]:
     """Connect to a server, and return the connection with the answer. Raises the errors in NO_CONNECTION."""
     address = parse_url("URL", url)
     addresses = await resolver.addresses(address.host, address.port)  # a slow lookup must not shorten the handshake
-    async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
-        reader, writer = await open_connection(address.host, address.port, addresses, tls)
-        try:
-            detect_broken_network(writer)
-            protocol.write_frame(writer, ENCODER.encode(handshake))
-            encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
-            return reader, writer, protocol.decode_answer(encoded)
-        except BaseException:
-            writer.close()
-            raise
+    try:
+        async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
+            reader, writer = await open_connection(address.host, address.port, addresses, tls)
+            try:
+                with suppress(OSError):  # if the connection has ended, reading gives the reason, such as a TLS alert
+                    detect_broken_network(writer)
+                protocol.write_frame(writer, ENCODER.encode(handshake))
+                encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+                return reader, writer, protocol.decode_answer(encoded)
+            except BaseException:
+                writer.close()
+                raise
+    except (asyncio.IncompleteReadError, ConnectionResetError, BrokenPipeError) as error:
+        raise ConnectionResetError(
+            "the server closed the connection during the handshake: see its log, and check that both servers use TLS"
+            " or neither does"
+        ) from error
 
 
 async def ask(
-    url: str, question: protocol.Handshake, tls: ssl.SSLContext | None, resolver: Resolver | None = None
+    url: str, question: protocol.Handshake, tls: RenewingContext | None, resolver: Resolver | None = None
 ) -> protocol.HandshakeAnswer:
     """Send a handshake, return the answer, and close the connection. Network errors are returned as refusals."""
     try:
         _, writer, answer = await shake_hands(url, question, tls, resolver or Resolver())
     except protocol.NO_CONNECTION as error:
-        return protocol.HandshakeAnswer(str(error) or "no answer in time")
+        return protocol.HandshakeAnswer(describe_error(error) if str(error) else "no answer in time")
     writer.close()
     return answer
 
 
 class Link:
-    """A connection for messages to one server. It is opened again whenever it ends."""
+    """A connection for messages to one server. It is opened again whenever it ends.
+
+    With TLS, a connection ends when a certificate of either side expires, and a follower that loses the connection from
+    its leader soon starts an election. So the link opens a replacement, which picks up renewed certificates, whenever
+    half of the remaining time has passed. If that fails, the old connection stays in use.
+    """
 
     def __init__(self, dialer: Dialer, peer: int, on_connected: Callable[[int], None]) -> None:
         self._on_connected = on_connected
         self._dialer = dialer
         self._peer = peer
         self._writer: asyncio.StreamWriter | None = None
+        self._expires_at = inf
+        self._warn = RateLimitedWarning("cannot connect to a server")
         self.task = asyncio.get_running_loop().create_task(self._keep_connected())
 
     @property
@@ -314,30 +333,47 @@ class Link:
             protocol.write_frame(self._writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))
 
     async def _keep_connected(self) -> None:
-        now = asyncio.get_running_loop().time
         delay = MIN_RETRY_DELAY_S
-        last_error = ""
-        next_log = 0.0
         while member := self._dialer.peers.get(self._peer):
-            peer = name_of(member)
             try:
-                reader, self._writer = await self._dialer.dial(self._peer)
-                self._on_connected(self._peer)
-                logger.info("connected to a server", peer=peer)
-                delay = MIN_RETRY_DELAY_S
-                last_error = ""
-                await reader.read(1)  # returns when the connection ends
-            except protocol.NO_CONNECTION as failure:
-                error = str(failure) or type(failure).__name__
-                if error != last_error or now() >= next_log:
-                    last_error = error
-                    next_log = now() + REPEATED_LOG_INTERVAL_S
-                    logger.warning("cannot connect to a server", peer=peer, urls=sorted(member.peer_urls), error=error)
+                if reader := await self._open(member):
+                    logger.info("connected to a server", peer=name_of(member))
+                    delay = MIN_RETRY_DELAY_S
+                    while await self._wait_for_renewal(reader):
+                        reader = await self._open(member) or reader
             except Exception as unexpected:  # without this task, the server would never be connected again
                 report(unexpected)
             finally:
-                if self._writer is not None:
-                    self._writer.close()
-                    self._writer = None
+                self._close()
             await asyncio.sleep(delay)
             delay = min(2 * delay, MAX_RETRY_DELAY_S)
+
+    async def _open(self, member: Member) -> asyncio.StreamReader | None:
+        """Open a connection in place of the current one, and return its reader. Log a failure, and return None."""
+        try:
+            reader, writer = await self._dialer.dial(self._peer)
+        except protocol.NO_CONNECTION as error:
+            self._warn(peer=name_of(member), urls=sorted(member.peer_urls), error=describe_error(error))
+            return None
+        self._close()
+        self._writer = writer
+        self._expires_at = self._dialer.expires_at[self._peer]
+        self._warn.reset()
+        self._on_connected(self._peer)
+        return reader
+
+    async def _wait_for_renewal(self, reader: asyncio.StreamReader) -> bool:
+        """Return True when the connection should be replaced, or False as soon as it ends."""
+        wait_s = (self._expires_at - time()) / 2
+        try:
+            async with asyncio.timeout(wait_s if MIN_RENEWAL_WAIT_S < wait_s < inf else None):
+                with suppress(OSError):
+                    await reader.read(1)  # the other server sends nothing, so this waits for the end
+        except TimeoutError:
+            return True
+        return False
+
+    def _close(self) -> None:
+        if self._writer is not None:
+            self._writer.close()
+            self._writer = None

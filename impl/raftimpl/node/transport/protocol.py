@@ -6,6 +6,7 @@ A frame is a four-byte big-endian length, followed by that many bytes.
 import asyncio
 import hashlib
 from collections.abc import Callable, Mapping
+from math import inf
 from typing import Annotated, NamedTuple
 
 import msgspec
@@ -105,6 +106,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     `is_distrusted` means that the connecting server was refused because of its data directory or identity. `is_removed`
     means that its removal is committed. A joining server receives the member list and its own number. `proof` answers
     the handshake's `challenge`. Earlier versions do not set `accepts_reports`, and are sent no `ReplicaReport`.
+    After `expires_in_s`, the receiver ends the connection, because a certificate of the connecting server has expired.
     """
 
     refusal: str = ""
@@ -113,6 +115,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     is_removed: bool = False
     proof: bytes | None = None
     accepts_reports: bool = False
+    expires_in_s: float = inf
 
 
 class EpochProof(NamedTuple):

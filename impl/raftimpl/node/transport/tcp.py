@@ -14,7 +14,6 @@ separate connection (see `raftimpl.node.transport.snapshot_transfer`), as does e
 
 import asyncio
 import socket
-import ssl
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -28,6 +27,7 @@ from raftimpl.logs import logger
 from raftimpl.net.failures import RateLimitedWarning, report_failure
 from raftimpl.net.listener import Address, Listener
 from raftimpl.net.threads import to_thread
+from raftimpl.net.tls import HandshakeLog, RenewingContext, seconds_until_expiry
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.errors import DiskError, StateMachineError
@@ -58,6 +58,8 @@ slowly than heartbeats and retries produce them, and the backlog would grow for 
 MAX_GUESTS = 16
 """Beyond it, the oldest one is forgotten."""
 
+NOT_A_HANDSHAKE = "not a handshake: the other side is not a raftproof server, or uses TLS where none is expected"
+
 
 class Acceptor:
     """Listens, calls `serve` for each connection, then closes it. With `tls`, all connections must use it.
@@ -70,11 +72,12 @@ class Acceptor:
     def __init__(
         self,
         serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]],
-        tls: ssl.SSLContext | None,
+        tls: RenewingContext | None,
         listener: type[Listener],
     ) -> None:
         self._serve = serve
         self._tls = tls
+        self._handshake_log = HandshakeLog("peer")
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
         self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
@@ -106,30 +109,31 @@ class Acceptor:
             oldest = next(task for task, host in self._unidentified.items() if host == busiest)
             del self._unidentified[oldest]
             oldest.cancel()
-        task = asyncio.get_running_loop().create_task(self._handle(connected))
+        task = asyncio.get_running_loop().create_task(self._handle(connected, remote))
         self._open[task] = None
         self._unidentified[task] = remote[0]
         for done in (report_failure, self._open.pop, self.identify):
             task.add_done_callback(done)
 
-    async def _handle(self, connected: socket.socket) -> None:
+    async def _handle(self, connected: socket.socket, remote: Address) -> None:
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader()
         receiver = asyncio.StreamReaderProtocol(reader)
         timeout = protocol.HANDSHAKE_TIMEOUT_S if self._tls else None
-        with suppress(OSError):  # a failed TLS handshake
-            try:
-                transport, _ = await loop.connect_accepted_socket(
-                    lambda: receiver, connected, ssl=self._tls, ssl_handshake_timeout=timeout
-                )
-            except BaseException:
-                connected.close()
-                raise
-            writer = asyncio.StreamWriter(transport, receiver, reader, loop)
-            try:
-                await self._serve(reader, writer)
-            finally:
-                writer.close()
+        try:
+            context = self._tls.for_socket(connected) if self._tls else None
+            transport, _ = await loop.connect_accepted_socket(
+                lambda: receiver, connected, ssl=context, ssl_handshake_timeout=timeout
+            )
+        except OSError as error:
+            connected.close()
+            self._handshake_log.log_failure(remote, error)
+            return
+        except BaseException:
+            connected.close()
+            raise
+        with suppress(OSError), closing(asyncio.StreamWriter(transport, receiver, reader, loop)) as writer:
+            await self._serve(reader, writer)
 
 
 class TcpTransport:
@@ -142,7 +146,11 @@ class TcpTransport:
     membership_view: MembershipView
 
     def __init__(
-        self, dialer: Dialer, directory: DataDir, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
+        self,
+        dialer: Dialer,
+        directory: DataDir,
+        tls: RenewingContext | None = None,
+        listener: type[Listener] = Listener,
     ) -> None:
         self._dialer = dialer
         self._directory = directory
@@ -157,8 +165,10 @@ class TcpTransport:
         self._snapshot_receiver = SnapshotReceiver(directory)
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
         """The tasks that receive, by sender and purpose: "messages" or "snapshot"."""
-        # One for each server: the rate limit of one must not hide another one's warnings.
-        self._warn_refused = defaultdict[str, RateLimitedWarning](lambda: RateLimitedWarning("refused a connection"))
+        # One for each known server, and one for all strangers: a flood must not hide another server's warnings.
+        self._warn_refused = defaultdict[int | None, RateLimitedWarning](
+            lambda: RateLimitedWarning("refused a connection")
+        )
         self._warn_invalid = defaultdict[int, RateLimitedWarning](
             lambda: RateLimitedWarning("a server has sent an invalid message; its connection is closed")
         )
@@ -334,25 +344,36 @@ class TcpTransport:
 
     async def _identify(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> protocol.Handshake | None:
         """Answer a handshake; return it if the connection is accepted."""
-        peer = "unknown"
+        sender = None
         proof = None
         remote = writer.get_extra_info("peername")  # uvloop may raise once the connection has ended
         async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
-            encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+            try:
+                encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+            except protocol.FrameError:
+                self._log_refusal(None, remote, NOT_A_HANDSHAKE)
+                return None
             try:
                 with suppress(MalformedInputError):
-                    peer = self._names.get(protocol.decode_version(encoded).sender, peer)
+                    sender = protocol.decode_version(encoded).sender
                 handshake = protocol.read_handshake(encoded, self._names)
                 certificate = writer.get_extra_info("peercert")
                 if handshake.challenge is not None:
                     proof = admission.proof_for(handshake, await self._directory.publish_epochs())
                 answer = await self._answer(handshake, certificate, has_met=proof is not None)
+                answer = replace(answer, expires_in_s=seconds_until_expiry(writer))
             except protocol.PeerError as error:
                 answer = protocol.refusal_of(error)
-                self._warn_refused[peer](peer=peer, reason=str(error), remote=remote)
+                self._log_refusal(sender, remote, str(error))
             protocol.write_frame(writer, ENCODER.encode(replace(answer, proof=proof)))
             await writer.drain()
         return None if answer.refusal else handshake
+
+    def _log_refusal(self, sender: int | None, remote: Address | None, reason: str) -> None:
+        if sender in self._names:
+            self._warn_refused[sender](remote, peer=self._names[sender], reason=reason)
+        else:
+            self._warn_refused[None](remote, peer="unknown", reason=reason)
 
     async def _answer(self, handshake: protocol.Handshake, certificate: Any, has_met: bool) -> protocol.HandshakeAnswer:
         """Return the answer to a handshake that is accepted. Raises PeerError, with the reason, for others.

@@ -6,7 +6,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
-from raftimpl.net.tls import TlsFiles
+from raftimpl.net.tls import RenewingContext, TlsFiles
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.transport.protocol import PeerError
 
@@ -97,6 +97,6 @@ def matches_host(name: str, host: str) -> bool:
         return name == host or (name.startswith("*.") and name[2:] == host.partition(".")[2])
 
 
-def client_context(files: TlsFiles | None) -> ssl.SSLContext | None:
+def client_context(files: TlsFiles | None) -> RenewingContext | None:
     """Return the context for outgoing connections, which presents this server's certificate and verifies the peer's."""
     return files.context(ssl.PROTOCOL_TLS_CLIENT) if files else None

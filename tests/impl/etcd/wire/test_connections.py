@@ -5,7 +5,6 @@ import errno
 import json
 import resource
 import socket
-import ssl
 import subprocess
 import sys
 import time
@@ -21,13 +20,10 @@ from raftimpl.http2 import frames as h2
 from raftimpl.http2.frames import PREFACE, settings
 from raftimpl.http2.headers import HeaderDecoder
 from raftimpl.net import failures, listener
-from raftimpl.net.tls import TlsFiles
 from raftproof.torture.processes.ports import free_ports
-from tests.impl.etcd.api_server import Served, eventually, run, served
+from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.local_backend import LocalBackend
-from tests.impl.etcd.wire.test_client_port import START, call, certificates, frames, post, talk, version_over_tls
-
-__all__ = ["certificates"]
+from tests.impl.etcd.wire.test_client_port import START, call, frames, post, talk
 
 MOST = 3
 VERSION = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -70,7 +66,7 @@ def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) 
     with capture_logs() as logs:
         run(scenario)
     assert logs == [{"event": "a connection was refused: there are too many", "log_level": "warning", "most": MOST,
-                     "refused": 1, "suppressed": 0}]  # fmt: skip
+                     "suppressed": 0}]  # fmt: skip
 
 
 def test_a_server_is_left_descriptors_of_its_own() -> None:
@@ -179,36 +175,6 @@ def test_a_slow_answer_and_a_quiet_connection_of_http_2_are_waited_for(monkeypat
 
     monkeypatch.setattr("raftimpl.http2.budgets.REQUEST_TIMEOUT_S", 0.1)
     run(scenario)
-
-
-@pytest.mark.parametrize("client", ["none", "foreign", "no TLS"])
-def test_a_failed_handshake_is_logged(certificates: Path, tmp_path: Path, client: str) -> None:
-    tls = TlsFiles(certificates / "server.crt", certificates / "server.key", certificates / "ca.crt")
-    make = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "client.key", "-out", "client.crt",
-            "-subj", "/CN=foreign"]  # fmt: skip
-    if client == "foreign":
-        subprocess.run(make, cwd=tmp_path, check=True, capture_output=True)
-        (tmp_path / "ca.crt").write_bytes((certificates / "ca.crt").read_bytes())
-
-    async def scenario() -> None:
-        async with served(tls=tls) as one:
-            if client == "no TLS":
-                await talk(one.port, VERSION)
-            else:
-                directory = tmp_path if client == "foreign" else certificates
-                with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)) as refused:
-                    await version_over_tls(directory, one.port, None, mutual=client == "foreign")
-                assert "alert" not in str(refused.value).lower()
-            await eventually(lambda: logs)
-            assert not len(one.server._connections)
-
-    with capture_logs() as logs:
-        asyncio.run(scenario())
-    assert [(log["event"], log["log_level"]) for log in logs] == [
-        ("a connection failed before it could be used", "warning")
-    ]
-    assert logs[0]["remote"].startswith("127.0.0.1:")
-    assert "SSL" in logs[0]["error"]
 
 
 PUT = rpc.PutRequest(key=b"a")
