@@ -28,6 +28,7 @@ CLUSTER = OptionGroup("The cluster")
 RAFT = OptionGroup("Raft")
 STORE = OptionGroup("The store")
 TLS = OptionGroup("TLS")
+BROWSERS = OptionGroup("Web browsers")
 MONITORING = OptionGroup("Monitoring")
 
 OPTIONS = {
@@ -97,6 +98,10 @@ OPTIONS = {
     "peer-key-file": TLS.option("FILE", "Private key for --peer-cert-file."),
     "peer-trusted-ca-file": TLS.option("FILE", "CA certificate for verifying peer certificates."),
     "peer-client-cert-auth": TLS.option(BOOL, "Require peer certificates. Implied by --peer-trusted-ca-file."),
+    "cors": BROWSERS.option("ORIGIN,...", "Refuse requests from web pages of other origins. [default: *]"),
+    "host-whitelist": BROWSERS.option(
+        "HOST,...", "Without TLS, refuse HTTP requests for other host names, to prevent DNS rebinding. [default: *]"
+    ),
     "listen-metrics-urls": MONITORING.option(
         URLS, "Additional URLs that serve only /metrics, /health, /livez and /readyz."
     ),

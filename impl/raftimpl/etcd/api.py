@@ -20,6 +20,7 @@ from raftimpl.etcd.services.lease import LeaseService
 from raftimpl.etcd.services.maintenance import ETCD_VERSION, AuthService, ClusterService, MaintenanceService
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.service import WatchService
+from raftimpl.etcd.wire.browsers import ALLOW_ALL, BrowserGuard, BrowserPolicy
 from raftimpl.etcd.wire.connections import Connections
 from raftimpl.etcd.wire.gateway import JSON, Gateway
 from raftimpl.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
@@ -46,18 +47,25 @@ MAX_MONITORS = 20
 class ApiServer:
     """Serves gRPC, JSON and HTTP pages on the same addresses.
 
-    `listen` contains hosts and ports; port 0 selects a free one.
+    `listen` contains hosts and ports; port 0 selects a free one. `browsers` applies to all addresses.
     """
 
     def __init__(
-        self, backend: Backend, listen: Sequence[Address], tls: TlsFiles | None = None, options: ApiOptions = DEFAULTS
+        self,
+        backend: Backend,
+        listen: Sequence[Address],
+        tls: TlsFiles | None = None,
+        options: ApiOptions = DEFAULTS,
+        browsers: BrowserPolicy = ALLOW_ALL,
     ) -> None:
         self._backend = backend
         self._listen = listen
         self._tls = tls
         self._hub = WatchHub(backend)
         self._monitors: list[Connections] = []
-        self._connections = Connections(self._answer, self._accept)
+        self._browsers = browsers
+        self._guard = BrowserGuard(self._answer, browsers, has_tls=tls is not None)
+        self._connections = Connections(self._guard, self._accept)
         self._connections.budgets.max_body_bytes = 2 * options.max_message_bytes
         kv = KVService(backend, options)
         watch = WatchService(backend, self._hub, options, self._connections.budgets)
@@ -83,8 +91,10 @@ class ApiServer:
 
     def _accept(self, connection: Http2Connection, stream: Stream, headers: Headers) -> StreamHandler:
         """Return the handler of a request over HTTP/2: gRPC or HTTP pages, by its content type."""
-        if not headers.get(b"content-type", b"").startswith(CONTENT_TYPE):
-            return Http2PageHandler(connection, stream, headers, self._answer)
+        is_grpc = headers.get(b"content-type", b"").startswith(CONTENT_TYPE)
+        origin = headers[b"origin"].decode("latin-1") if b"origin" in headers else None
+        if not (is_grpc and self._browsers.allows_origin(origin)):  # the guard refuses gRPC from another origin
+            return Http2PageHandler(connection, stream, headers, self._guard)
         try:
             method = self._by_path.get(headers[b":path"])
             if method is None:
@@ -113,7 +123,8 @@ class ApiServer:
 
     async def serve_pages(self, address: Address, with_tls: bool) -> None:
         """Serve metrics and probes at another address, without access to the store. Raises OSError."""
-        monitors = Connections(self._page, partial(Http2PageHandler, application=self._page))
+        pages = BrowserGuard(self._page, self._browsers, with_tls)
+        monitors = Connections(pages, partial(Http2PageHandler, application=pages))
         monitors.max_connections = MAX_MONITORS
         self._monitors.append(monitors)
         await monitors.listen([address], self._tls.context() if with_tls and self._tls else None)

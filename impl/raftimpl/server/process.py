@@ -135,7 +135,9 @@ async def serve(configuration: ServerConfiguration, build: Build) -> None:
         await asyncio.wait([*ends, recovered], return_when=asyncio.FIRST_COMPLETED)
         if recovered.done():
             client_addresses = [(url.host, url.port) for url in configuration.listen_clients]
-            api = ApiServer(server.backend, client_addresses, configuration.client_tls, configuration.api)
+            api = ApiServer(
+                server.backend, client_addresses, configuration.client_tls, configuration.api, configuration.browsers
+            )
             with listen_errors("listen-client-urls", configuration.listen_clients):
                 await api.start()
             stack.push_async_callback(api.stop, SHUTDOWN_TIMEOUT_S)

@@ -13,6 +13,7 @@ from google.protobuf.message import Message
 
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.wire.browsers import ALLOW_ALL, BrowserPolicy
 from raftimpl.net.tls import TlsFiles
 from tests.impl.etcd.local_backend import LocalBackend
 
@@ -75,11 +76,11 @@ def http_request(port: int, method: str, path: str, body: str | bytes = b"") -> 
 
 
 @asynccontextmanager
-async def served(tls: TlsFiles | None = None) -> AsyncIterator[Served]:
+async def served(tls: TlsFiles | None = None, browsers: BrowserPolicy = ALLOW_ALL) -> AsyncIterator[Served]:
     """Run a server while the context lasts; no task may be left then."""
     before = asyncio.all_tasks()
     backend = LocalBackend()
-    server = ApiServer(backend, [("127.0.0.1", 0)], tls)
+    server = ApiServer(backend, [("127.0.0.1", 0)], tls, browsers=browsers)
     await server.start()
     try:
         async with grpc.aio.insecure_channel(f"127.0.0.1:{server.addresses[0][1]}") as channel:

@@ -23,13 +23,6 @@ from raftimpl.net.failures import report
 
 PLAIN_TEXT = "text/plain; charset=utf-8"
 
-COMMON_HEADERS = {
-    "Access-Control-Allow-Headers": "accept, content-type, authorization",
-    "Access-Control-Allow-Methods": "POST, GET, OPTIONS, PUT, DELETE",
-    "Access-Control-Allow-Origin": "*",
-}
-"""CORS headers, as in every response of etcd."""
-
 MAX_QUERY_LENGTH = 500
 """The rest of a longer query is ignored: parsing it would delay other clients."""
 
@@ -56,7 +49,7 @@ class HttpResponse(NamedTuple):
 
     def all_headers(self) -> dict[str, str]:
         length = {"Content-Length": str(len(self.body))} if isinstance(self.body, bytes) else {}
-        return {**COMMON_HEADERS, "Content-Type": self.content_type, **length, **self.headers}
+        return {"Content-Type": self.content_type, **length, **self.headers}
 
 
 Application = Callable[[HttpRequest], Awaitable[HttpResponse]]

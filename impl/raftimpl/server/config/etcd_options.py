@@ -33,7 +33,6 @@ UNSUPPORTED = {
     "(peer-)?auto-tls": "false",
     "discovery(-srv)?|(peer-)?(cert-)?allowed-(cn|hostname)|client-cert-allowed-hostname|(client|peer)-crl-file": "",
     "discovery-srv-name|peer-client-(cert|key)-file": "",
-    "cors|host-whitelist": "*",
     "proxy": "off",
     "tls-min-version": "TLS1.2",
 }

@@ -1,6 +1,9 @@
 """Server options, read from the command line or a file. They use the same names as etcd's options."""
 
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -9,6 +12,7 @@ import yaml
 from msgspec.structs import replace
 
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
+from raftimpl.etcd.wire.browsers import BrowserPolicy
 from raftimpl.logs import LEVELS
 from raftimpl.net.tls import TlsFiles
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
@@ -28,6 +32,10 @@ MIN_PROGRESS_INTERVAL_S = 0.1
 
 MAX_REQUEST_BYTES = 10 << 20
 """The largest --max-request-bytes that etcd recommends. Such a request fits into one message between servers."""
+
+HOST_NAME = r"[a-z0-9_.-]+"
+ORIGIN = re.compile(rf"(https?)://({HOST_NAME}|\[[0-9a-f:]+\])(?::([0-9]{{1,5}}))?/?")
+DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
 class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
@@ -60,6 +68,8 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     auto_compaction_retention: str = "0"
     watch_progress_notify_interval: str = "0"
     listen_metrics_urls: str = ""
+    cors: str = "*"
+    host_whitelist: str = "*"
     cert_file: str = ""
     key_file: str = ""
     client_cert_auth: bool = False
@@ -93,6 +103,7 @@ class ServerConfiguration(NamedTuple):
     listen_metrics: tuple[Url, ...]
     retention: Retention
     api: ApiOptions
+    browsers: BrowserPolicy
 
     @property
     def me(self) -> Member:
@@ -134,6 +145,8 @@ class ServerConfiguration(NamedTuple):
             yield f"--max-request-bytes is reduced to its maximum, {self.api.max_request_bytes}"
         if self.options.max_txn_ops > self.api.max_txn_ops:
             yield f"--max-txn-ops is reduced to its maximum, {self.api.max_txn_ops}"
+        if self.browsers.hosts is not None and self.browsers.origins is None:
+            yield "--host-whitelist alone does not keep web pages from writing to an allowed host: set --cors too"
         for url in (*self.listen_clients, *self.listen_peers):
             if url.scheme == "http" and not url.is_loopback:
                 yield f"{url} is open to other machines without TLS: anyone who reaches it can read and write all data"
@@ -227,6 +240,9 @@ def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS)
         listen_metrics=listen_metrics,
         retention=retention_of(options.auto_compaction_mode or "periodic", options.auto_compaction_retention or "0"),
         api=api_options_of(options),
+        browsers=BrowserPolicy(
+            hosts=parse_allowed(options.host_whitelist, parse_host), origins=parse_allowed(options.cors, parse_origin)
+        ),
     )
 
 
@@ -258,6 +274,37 @@ def api_options_of(options: ServerOptions) -> ApiOptions:
         min(options.max_txn_ops, MAX_OPERATIONS),
         max(MIN_PROGRESS_INTERVAL_S, interval_s or DEFAULTS.progress_interval_s),
     )
+
+
+def parse_allowed(text: str, parse: Callable[[str], str]) -> frozenset[str] | None:
+    """Return the items of a list. As in etcd, an empty list or a * among the items allows all; then return None."""
+    items = [item.strip() for item in text.split(",") if item.strip()]
+    allowed = frozenset(parse(item) for item in items if item != "*")
+    return None if not items or "*" in items else allowed
+
+
+def parse_host(text: str) -> str:
+    """Return an item of --host-whitelist in the form of `BrowserPolicy.hosts`. Raises ConfigurationError."""
+    with suppress(ValueError):
+        return str(IPv6Address(text.removeprefix("[").removesuffix("]")))
+    if not re.fullmatch(HOST_NAME, text.lower()):
+        raise ConfigurationError(
+            f"invalid --host-whitelist {text!r}: expected * or host names such as localhost, without scheme or port"
+        )
+    return text.lower()
+
+
+def parse_origin(text: str) -> str:
+    """Return an item of --cors as a browser sends it: in lower case, without a default port (RFC 6454, section 6.2).
+
+    Raises ConfigurationError.
+    """
+    match = ORIGIN.fullmatch(text.lower())
+    if match is None:
+        raise ConfigurationError(f"invalid --cors {text!r}: expected * or origins such as https://example.com:8443")
+    scheme, host, port = match.groups()
+    is_default = port is None or int(port) == DEFAULT_PORTS[scheme]
+    return f"{scheme}://{host}" if is_default else f"{scheme}://{host}:{int(port)}"
 
 
 def seconds_of(option: str, text: str, default_unit: str) -> float:

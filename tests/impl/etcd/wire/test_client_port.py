@@ -7,7 +7,6 @@ import re
 import shutil
 import ssl
 import struct
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -29,6 +28,7 @@ from raftimpl.http2.headers import HeaderDecoder, HeaderError, encode
 from raftimpl.net.tls import TlsFiles
 from tests.impl.etcd.api_server import Served, eventually, run, served
 from tests.impl.etcd.local_backend import LocalBackend
+from tests.support.certificates import Authority
 
 PUT = b'{"key":"YQ=="}'
 
@@ -419,22 +419,9 @@ class FakeTransport(asyncio.Transport):
 @pytest.fixture(scope="session")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make an authority, and certificates of a server and of a client."""
-    openssl = shutil.which("openssl")
-    if openssl is None:
-        pytest.skip("openssl is not installed")
     directory = tmp_path_factory.mktemp("certificates")
-
-    def make(*arguments: str) -> None:
-        subprocess.run([openssl, *arguments], cwd=directory, check=True, capture_output=True)
-
-    ec = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    make("req", "-x509", *ec, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=ca",
-         "-addext", "keyUsage=keyCertSign")  # fmt: skip
     for name in ("server", "client"):
-        make("req", *ec, "-keyout", f"{name}.key", "-out", f"{name}.csr", "-subj", f"/CN={name}")
-        (directory / "names").write_text("subjectAltName=IP:127.0.0.1,DNS:localhost\n")
-        make("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial", "-days",
-             "2", "-out", f"{name}.crt", "-extfile", "names")  # fmt: skip
+        Authority(directory).issue(name)
     return directory
 
 

@@ -4,8 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from raftimpl.etcd.wire.browsers import ALLOW_ALL
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Timing
+from raftimpl.server.config.etcd_options import from_environment
 from raftimpl.server.config.options import ServerConfiguration, ServerOptions, configuration_of, options_in, options_of
 
 THREE = "s1=http://10.0.0.1:2380,s2=http://10.0.0.2:2380,s3=http://10.0.0.3:2380"
@@ -80,7 +82,30 @@ def test_peer_urls_must_be_https_exactly_with_a_certificate(tmp_path: Path) -> N
             configured(name="s1", initial_cluster=initial, **tls)
 
 
+@pytest.mark.parametrize("text", ["", "*", "{}, *"])
+def test_an_empty_list_or_a_star_allows_all_browsers(text: str) -> None:
+    assert configured(cors=text.format("http://a"), host_whitelist=text.format("a")).browsers == ALLOW_ALL
+
+
+def test_origins_and_hosts_are_spelled_as_browsers_send_them() -> None:
+    variables = {"ETCD_CORS": "https://App.example:443/, http://[::1]:8080", "ETCD_HOST_WHITELIST": "LocalHost,[::1]"}
+    given, _ = from_environment(variables, ServerOptions.__struct_encode_fields__)
+    found = configuration_of(options_of(given, "test"))
+    assert found.browsers == ({"localhost", "::1"}, {"https://app.example", "http://[::1]:8080"})
+    assert list(found.warnings()) == []
+
+
+def test_a_host_whitelist_without_origins_causes_a_warning() -> None:
+    [warning] = configuration_of(in_file("host-whitelist: localhost\ncors:")).warnings()
+    assert warning.endswith("set --cors too")
+
+
 FAULTS: list[tuple[dict[str, object], str]] = [
+    ({"cors": "example.com"}, "invalid --cors 'example.com': expected * or origins"),
+    ({"cors": "null"}, "invalid --cors 'null'"),
+    ({"cors": "https://*.example.com"}, "invalid --cors 'https://*.example.com'"),
+    ({"cors": "https://example.com/app"}, "invalid --cors 'https://example.com/app'"),
+    ({"host_whitelist": "localhost:2379"}, "invalid --host-whitelist 'localhost:2379': expected * or host names"),
     ({"name": ""}, "invalid --name '': expected a name that is unique"),
     ({"name": "s9", "initial_cluster": THREE}, "invalid --name s9: expected a server in --initial-cluster, s1, s2, s3"),
     ({"initial_cluster": "s1"}, "invalid --initial-cluster 's1': expected name=http://host:port"),
