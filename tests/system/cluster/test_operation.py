@@ -26,8 +26,9 @@ from raftproof.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
 from tests.impl.node.replicas import from_snapshot, new_replica
-from tests.impl.node.transport.test_tls import certificates, signed
+from tests.impl.node.transport.test_tls import certificates
 from tests.support import toolchains
+from tests.support.certificates import Authority
 from tests.system.cluster.processes import GatewayError, Running, encoded, running
 
 __all__ = ["certificates"]
@@ -100,7 +101,7 @@ def test_every_option_of_etcd_is_known() -> None:
 def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tmp_path: Path) -> None:
     pki = shutil.copytree(certificates, tmp_path / "pki")
     ports = free_ports(6)
-    files = signed(pki, "node", "IP:127.0.0.1,DNS:first")
+    files = Authority(pki).issue("node", "IP:127.0.0.1,DNS:first")
     context = files.load(ssl.PROTOCOL_TLS_CLIENT)
     metrics = f"http://127.0.0.1:{ports[2]}"
     members = f"a=https://127.0.0.1:{ports[1]},b=https://127.0.0.1:{ports[4]}"
@@ -127,7 +128,7 @@ def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tm
         files.cert.write_text("broken")
         assert set(map(name_at, ports[:2])) == {"first"}
         cluster.wait_for_log(0, "the old ones stay in use")
-        signed(pki, "node", "IP:127.0.0.1,DNS:second")
+        Authority(pki).issue("node", "IP:127.0.0.1,DNS:second")
         assert set(map(name_at, ports[:2])) == {"second"}
         start("b", *ports[3:])
         assert any(get(f"{metrics}/readyz")[0] == 200 for _ in range(100))

@@ -2,19 +2,15 @@
 
 import asyncio
 import ssl
-import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from raftimpl.core.types import RequestVote
-from raftimpl.net.tls import TlsFiles
 from raftimpl.node.transport import tls
 from raftimpl.node.transport.protocol import PeerError
 from raftimpl.server.config.options import tls_files
 from tests.impl.etcd.wire.test_client_port import certificates
-from tests.impl.node.transport.test_tcp import pair, sent_until_received
 
 __all__ = ["certificates"]
 
@@ -100,31 +96,3 @@ def test_the_error_for_a_wrong_certificate_contains_its_names(
     with pytest.raises(PeerError) as refused:
         tls.require_certificate_for(certificate, "s2", host)
     assert str(refused.value) == f"the certificate is for {names}; expected {host} or s2"
-
-
-def signed(directory: Path, name: str, names: str) -> TlsFiles:
-    """Return the files of a certificate for these names, signed by the authority in a directory."""
-
-    def make(*arguments: str) -> None:
-        subprocess.run(["openssl", *arguments], cwd=directory, check=True, capture_output=True)
-
-    make("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key",
-         "-out", f"{name}.csr", "-subj", f"/CN={name}")  # fmt: skip
-    (directory / "names").write_text(f"subjectAltName={names}\n")
-    make("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial", "-days", "2",
-         "-out", f"{name}.crt", "-extfile", "names")  # fmt: skip
-    return TlsFiles(*(directory / file for file in (f"{name}.crt", f"{name}.key", "ca.crt")))
-
-
-def test_a_certificate_for_another_host_is_refused(certificates: Path) -> None:
-    own = signed(certificates, "node", "IP:127.0.0.1")
-    others = signed(certificates, "other", "DNS:other.example.com")
-
-    async def main() -> None:
-        async with pair(files=(own, own)) as (first, second):
-            assert await sent_until_received(first, second, RequestVote(1, 0, 0)) == (0, RequestVote(1, 0, 0), 7)
-            first.dialer._tls = tls.client_context(others)
-            with pytest.raises(PeerError, match=r"is for other, other\.example\.com; expected 127"):
-                await first.dialer.dial(1)
-
-    asyncio.run(main())

@@ -1,0 +1,195 @@
+"""TLS faults at the peer port, on real sockets: with bare transports, and with nodes of the library."""
+
+import asyncio
+import ssl
+from pathlib import Path
+
+import pytest
+
+from raftimpl.core.types import RequestVote
+from raftimpl.net.tls import TlsFiles
+from raftimpl.node.transport import dialer
+from tests.impl.net.tls_faults import (
+    CLIENT_REFUSALS,
+    EXPIRED,
+    REFUSALS,
+    SOON,
+    WRONG_USAGE,
+    Certificates,
+    Date,
+    Logs,
+    Refusal,
+    Run,
+    install,
+)
+from tests.impl.node.test_api import Add, cluster_in, until
+from tests.impl.node.transport.test_tcp import Peer, pair, sent_until_received
+from tests.support.certificates import DAY_S
+
+CANNOT_CONNECT = "cannot connect to a server"
+VOTE = RequestVote(1, 0, 0)
+
+SERVER_REFUSALS = REFUSALS | {
+    "only clientAuth": WRONG_USAGE,
+    "wrong name": Refusal("not valid for '127.0.0.1'", "bad certificate"),
+}
+
+
+@pytest.fixture(autouse=True, params=[ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=["1.2", "1.3"])
+def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    wrap_bio = ssl.SSLContext.wrap_bio
+
+    def wrap_with_version(context: ssl.SSLContext, *arguments: object, **options: object) -> ssl.SSLObject:
+        context.maximum_version = request.param
+        return wrap_bio(context, *arguments, **options)
+
+    monkeypatch.setattr(ssl.SSLContext, "wrap_bio", wrap_with_version)
+
+
+@pytest.fixture(autouse=True)
+def quick_retries(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("MIN_RETRY_DELAY_S", "MAX_RETRY_DELAY_S", "MIN_RENEWAL_WAIT_S"):
+        monkeypatch.setattr(dialer, name, 0.01)
+
+
+def assert_logged_once(logs: Logs, event: str, at_acceptor: str, at_dialer: str) -> None:
+    [accepted] = logs.of(event)
+    [dialed] = logs.of(CANNOT_CONNECT)
+    assert at_acceptor in accepted.get("error", accepted.get("reason"))
+    assert at_dialer in dialed["error"]
+    assert len(logs.warnings()) == 2
+
+
+async def fail_to_connect(dialing: TlsFiles | None, accepting: TlsFiles | None) -> None:
+    """Let one server try three times to connect to another one, which does not dial itself."""
+    async with pair(files=(dialing, accepting)) as (first, second):
+        second.transport._links[0].task.cancel()
+        await until(lambda: first.transport._links[1]._warn._suppressed >= 2)
+        assert not second.transport.is_connected(0)
+
+
+@pytest.mark.parametrize("fault", CLIENT_REFUSALS)
+def test_the_accepting_server_refuses(certificates: Certificates, run: Run, logs: Logs, fault: str) -> None:
+    run(fail_to_connect(certificates[fault], certificates["valid"]))
+    refusal = CLIENT_REFUSALS[fault]
+    assert_logged_once(logs, "refused a certificate", refusal.reason, refusal.alert)
+
+
+@pytest.mark.parametrize("fault", SERVER_REFUSALS)
+def test_the_dialing_server_refuses(certificates: Certificates, run: Run, logs: Logs, fault: str) -> None:
+    run(fail_to_connect(certificates["valid"], certificates[fault]))
+    refusal = SERVER_REFUSALS[fault]
+    assert_logged_once(logs, "the other side aborted a TLS handshake", refusal.alert, refusal.reason)
+
+
+def test_a_certificate_with_many_wrong_names_gives_short_lines(
+    certificates: Certificates, run: Run, logs: Logs
+) -> None:
+    run(fail_to_connect(certificates["wrong name"], certificates["valid"]))
+    assert_logged_once(logs, "refused a connection", "expected 127.0.0.1 or s1", "the certificate is for other, host-0")
+    assert all(len(str(line)) < 1000 for line in logs.warnings())
+
+
+def test_plain_text_at_a_tls_port(certificates: Certificates, run: Run, logs: Logs) -> None:
+    run(fail_to_connect(None, certificates["valid"]))
+    assert_logged_once(
+        logs, "a connection failed before it could be used", "not seem to use TLS", "both servers use TLS"
+    )
+
+
+def test_tls_at_a_plain_port(certificates: Certificates, run: Run, logs: Logs) -> None:
+    run(fail_to_connect(certificates["valid"], None))
+    assert_logged_once(logs, "refused a connection", "uses TLS where none is expected", "both servers use TLS")
+
+
+def test_a_stranger_without_a_certificate(certificates: Certificates, run: Run, logs: Logs) -> None:
+    valid = certificates["valid"]
+    context = ssl.create_default_context(cafile=valid.trusted_ca)
+
+    async def scenario() -> None:
+        async with pair(files=(valid, valid)) as (first, _):
+            with pytest.raises(ssl.SSLError, match="alert"):
+                await receive(first.address, context)
+            await until(logs.warnings)
+            [line] = logs.warnings()
+            assert (line["event"], line["port"]) == ("refused a certificate", "peer")
+            assert "did not return a certificate" in line["error"]
+
+    run(scenario())
+
+
+async def receive(address: tuple[str, int], context: ssl.SSLContext) -> bytes:
+    reader, writer = await asyncio.open_connection(*address, ssl=context)
+    try:
+        return await reader.read()
+    finally:
+        writer.close()
+
+
+async def exchange_messages(first: Peer, second: Peer) -> None:
+    await sent_until_received(first, second, VOTE)
+    await sent_until_received(second, first, VOTE)
+
+
+@pytest.mark.parametrize("name", ["expiring", "expiring intermediate"])
+def test_both_links_end_at_the_expiry_and_return_after_a_late_renewal(
+    certificates: Certificates, run: Run, logs: Logs, date: Date, tmp_path: Path, name: str
+) -> None:
+    async def scenario() -> None:
+        async with pair(files=(install(certificates[name], tmp_path), certificates["valid"])) as (first, second):
+            await exchange_messages(first, second)
+            install(certificates["expired"], tmp_path)  # handshakes do not see the test's date
+            date.now = SOON
+            await until(lambda: first.missed and second.missed)
+            assert len(logs.of(EXPIRED)) == 2
+            install(certificates["valid"], tmp_path)
+            await until(lambda: first.transport.is_connected(1) and second.transport.is_connected(0))
+
+    run(scenario())
+
+
+def test_an_early_renewal_ends_no_link_even_after_a_bad_one(
+    certificates: Certificates, run: Run, logs: Logs, date: Date, tmp_path: Path
+) -> None:
+    date.now = SOON - 0.2
+
+    async def scenario() -> None:
+        files = install(certificates["expiring"], tmp_path)
+        async with pair(files=(files, certificates["valid"])) as (first, second):
+            await exchange_messages(first, second)
+            install(certificates["wrong authority"], tmp_path)
+            while len(logs.of(CANNOT_CONNECT)) < 2:
+                await exchange_messages(first, second)
+            install(certificates["valid"], tmp_path)
+            await until(lambda: min(first.dialer.expires_at[1], second.dialer.expires_at[0]) > SOON + DAY_S)
+            date.now = SOON
+            await exchange_messages(first, second)
+            assert first.missed == second.missed == []
+
+    run(scenario())
+
+
+@pytest.mark.thorough
+def test_library_nodes_keep_writing_through_a_renewal_and_lose_a_node_that_is_not_renewed(
+    certificates: Certificates, run: Run, date: Date, tmp_path: Path
+) -> None:
+    date.now = SOON - 0.5
+
+    async def scenario() -> None:
+        async with cluster_in(tmp_path, scheme="https") as cluster:
+            for name in "abc":
+                await cluster.start(name, tls=install(certificates["expiring"], tmp_path / f"{name}-tls"))
+            await cluster["c"].propose(Add(1))
+            for name in "ab":
+                install(certificates["valid"], tmp_path / f"{name}-tls")
+            a, b = (cluster[name].driver.transport for name in "ab")
+            while min(a._dialer.expires_at.get(1, 0), b._dialer.expires_at.get(0, 0)) < SOON + DAY_S:
+                await cluster["a"].propose(Add(1))
+            date.now = SOON
+            await until(lambda: not (a.is_connected(2) or b.is_connected(2)))
+            value = await cluster["b"].propose(Add(1))
+            assert cluster["c"].machine.value < value
+            install(certificates["valid"], tmp_path / "c-tls")
+            assert (await cluster["c"].read()).value == value
+
+    run(scenario())
