@@ -2,6 +2,7 @@
 
 python -m benchmarks.links thin-link    a follower at 20 Mbit/s, 20 ms away, has missed 10 MB, and writes go on
 python -m benchmarks.links delay        20 ms in each direction between all servers; puts of 1,000 bytes
+python -m benchmarks.links slow-learner small puts while a new member, at 20 Mbit/s, replays 60 values of 1 MB
 """
 
 import argparse
@@ -12,6 +13,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
 from threading import Thread
 from typing import NamedTuple
@@ -24,6 +26,8 @@ DELAY_S = 0.02
 THIN_BYTES_PER_S = 2.5e6
 MISSED_PUTS = 1_000
 VALUE_BYTES = 10_000
+LARGE_PUTS = 60
+LARGE_VALUE_BYTES = 1_000_000
 MAX_LAG = 10
 """A follower has caught up when it is at most this many revisions behind."""
 
@@ -82,6 +86,14 @@ class Links:
         writer.close()
 
 
+def behind_link(links: Links, server: Server) -> Server:
+    """Return a server that listens on another peer port, to which a link forwards its public one."""
+    [port] = systems.free_ports(1)
+    links.forward(server.peer, port)
+    command = [word for word in server.command if not word.startswith("--listen-peer-urls")]
+    return server._replace(command=[*command, f"--listen-peer-urls=http://127.0.0.1:{port}"])
+
+
 @contextmanager
 def behind(links: Links, system: str) -> Iterator[tuple[Sequence[Member], dict[str, Server]]]:
     """Run a cluster whose servers reach each other through the links. Yield its members, the leader first."""
@@ -89,11 +101,9 @@ def behind(links: Links, system: str) -> Iterator[tuple[Sequence[Member], dict[s
     peers = {name: peer for name, _, peer in places}
     with TemporaryDirectory() as directory:
         servers = {}
-        for place, port in zip(places, systems.free_ports(3), strict=True):
-            server = systems.server_at(place, systems.program_of(system), peers, Path(directory))
-            command = [word for word in server.command if not word.startswith("--listen-peer-urls")]
-            servers[server.name] = server._replace(command=[*command, f"--listen-peer-urls=http://127.0.0.1:{port}"])
-            links.forward(server.peer, port)
+        for place in places:
+            server = behind_link(links, systems.server_at(place, systems.program_of(system), peers, Path(directory)))
+            servers[server.name] = server
         with systems.started(list(servers.values()), Path(directory)) as cluster:
             yield cluster.members, servers
 
@@ -105,9 +115,9 @@ class Cost(NamedTuple):
     bytes: float
 
 
-def put(member: Member) -> int:
-    """Put a large value; return the revision."""
-    value = base64.b64encode(bytes(VALUE_BYTES)).decode()
+def put(member: Member, value_bytes: int = VALUE_BYTES) -> int:
+    """Put a value; return the revision."""
+    value = base64.b64encode(bytes(value_bytes)).decode()
     return int(post(member.client, "/v3/kv/put", {"key": "a2V5", "value": value})["header"]["revision"])
 
 
@@ -148,12 +158,60 @@ def delay(system: str) -> dict[str, Cost]:
     return costs
 
 
+def slow_learner() -> str:
+    """Return a line with the median time of a small put, before and while a new member catches up.
+
+    etcd is not measured, because its learner fetches entries over its own connection, which would bypass the link.
+    """
+    links = Links()
+    links.bytes_per_s = THIN_BYTES_PER_S
+    program = systems.program_of("raftproof")
+    first, second = systems.names_and_places(2)
+    peers = {name: peer for name, _, peer in (first, second)}
+    with TemporaryDirectory() as directory:
+        founder = systems.server_at(first, program, {first[0]: first[2]}, Path(directory))
+        joiner = behind_link(links, systems.server_at(second, program, peers, Path(directory)))
+        with systems.started([founder], Path(directory)) as cluster:
+            [leader] = cluster.members
+            last_large = max(put(leader, LARGE_VALUE_BYTES) for _ in range(LARGE_PUTS))
+            alone = [small_put_s(leader) for _ in range(200)]
+            post(leader.client, "/v3/cluster/member/add", {"peerURLs": [f"http://{joiner.peer}"]})
+            began = time.monotonic()
+            during = []
+            with subprocess.Popen(
+                [*joiner.command, "--initial-cluster-state=existing"], stderr=subprocess.DEVNULL
+            ) as new:
+                try:
+                    while revision(Member(0, joiner.name, joiner.client, joiner.peer)) < last_large:
+                        if time.monotonic() - began > MAX_CATCH_UP_S:
+                            raise SystemExit(f"the learner has not caught up in {MAX_CATCH_UP_S} s")
+                        during += [small_put_s(leader) for _ in range(20)]
+                finally:
+                    new.kill()
+    return (
+        f"{1000 * median(alone):.1f} ms alone, {1000 * median(during):.1f} ms with the learner:"
+        f" {median(during) / median(alone):.2f} times as long (slowest {1000 * max(during):.0f} ms);"
+        f" the learner took {time.monotonic() - began:.0f} s"
+    )
+
+
+def small_put_s(member: Member) -> float:
+    time.sleep(0.01)
+    began = time.monotonic()
+    put(member, 20)
+    return time.monotonic() - began
+
+
 def main() -> None:
     """Measure a scenario on both systems, and print the ratios."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     scenarios = {"thin-link": thin_link, "delay": delay}
-    parser.add_argument("scenario", choices=scenarios)
-    etcd, ours = map(scenarios[parser.parse_args().scenario], SYSTEMS)
+    parser.add_argument("scenario", choices=[*scenarios, "slow-learner"])
+    scenario = parser.parse_args().scenario
+    if scenario == "slow-learner":
+        print(slow_learner())
+        return
+    etcd, ours = map(scenarios[scenario], SYSTEMS)
     for name, cost in ours.items():
         peer = etcd[name]
         print(

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from statistics import median
 
 import pytest
 from structlog.testing import capture_logs
@@ -153,3 +154,50 @@ async def test_a_future_voter_catches_up_with_less_than_one_entry_per_heartbeat(
     cluster.network.distance_s = 0.06
     async with steady_writes(cluster, pause_s=0.03), asyncio.timeout(15):
         await cluster.grow("s1")
+
+
+@pytest.mark.parametrize(("value_bytes", "bytes_per_s"), [(100_000, 1_000_000), thorough(10_000, 150_000)])
+def test_small_writes_pass_while_a_learner_receives_large_ones(value_bytes: int, bytes_per_s: int) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        cluster.limits = LIMITS._replace(append_entries=1, catch_up_entries=1_000)
+        await cluster.bootstrap(1)
+        now = asyncio.get_running_loop().time
+
+        async def timed_write(size: int) -> float:
+            began = now()
+            await cluster[0].call(lambda api: api.write(Put(b"key", bytes(size))))
+            latency_s = now() - began
+            await asyncio.sleep(0.05)
+            return latency_s
+
+        for _ in range(30):
+            await timed_write(value_bytes)
+        alone = [await timed_write(20) for _ in range(20)]
+        cluster.network.bytes_per_s["s1"] = bytes_per_s
+        growing = asyncio.create_task(cluster.grow("s1"))
+        during = []
+        async with asyncio.timeout(3 * 30 * value_bytes / bytes_per_s):
+            while not growing.done():
+                during.append(await timed_write(20))
+        assert len(during) > 20
+        assert median(during) <= 2 * median(alone)
+
+    scenario()
+
+
+@on_machines
+async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Machines) -> None:
+    cluster.limits = LIMITS._replace(catch_up_entries=10_000)
+    await cluster.bootstrap(1)
+
+    async def write_twice_as_fast_as_the_link() -> None:
+        while True:
+            await cluster[0].call(lambda api: api.write(Put(b"key", bytes(10_000))))
+            await asyncio.sleep(0.02)
+
+    writing = asyncio.create_task(write_twice_as_fast_as_the_link())
+    await asyncio.sleep(1)
+    cluster.network.bytes_per_s["s1"] = 200_000
+    await asyncio.wait_for(cluster.grow("s1"), 15)
+    writing.cancel()

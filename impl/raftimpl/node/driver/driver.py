@@ -375,7 +375,7 @@ class Driver:
         if has_new_leader:
             self._on_new_leader()
         self._propose_client_requests()
-        self._throttle.on_round()
+        self._throttle.on_round(self.state.log)
         must_write = self.disk.records != records
         writes_last = must_write and self.raft.may_write_last(core.durable(before), self.state)
         if self._recorder:  # before any output, so that the trace has every step that others can see
@@ -499,7 +499,6 @@ class Driver:
         return self._transferring or self._throttle.holds_writes or self.applier.is_overloaded
 
     def _resume_writes(self) -> None:
-        self._throttle.release()
         self._inbox.resume()
         self._wakeup.set()
 

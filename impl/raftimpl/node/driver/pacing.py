@@ -3,7 +3,7 @@
 from asyncio import AbstractEventLoop, TimerHandle
 from collections.abc import Callable
 
-from raftimpl.core.types import ServerState
+from raftimpl.core.types import Log, ServerState
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView, lagging_learner_progress
 
@@ -12,6 +12,9 @@ MIN_WAIT_S = 0.0001
 
 WRITE_SHARE = 0.25
 """The part of a lagging learner's throughput that new entries may use, so catching up takes about a third longer."""
+
+ENTRY_OVERHEAD_BYTES = 16
+"""About the size of an entry's term and framing in a message."""
 
 
 class BatchTimer:
@@ -65,9 +68,12 @@ class BatchRetry:
 class CatchUpThrottle:
     """Slows a leader's writes while a future voter falls behind: under steady writes, it would never catch up.
 
-    The leader then appends new entries in only one round per tick. Batches grow meanwhile, so it needs fewer entries.
-    Even that can be too fast, so the leader skips ticks once it has appended `WRITE_SHARE` of what the learner received
-    in the previous election timeout. At least one round per election timeout remains for the clients.
+    In each election timeout, the leader may append `WRITE_SHARE` of the bytes that the learner received in the previous
+    one. The budget counts bytes rather than entries, so that small writes pass while the learner receives large ones.
+    At least one round per election timeout remains for the clients, however large their writes are.
+
+    Attributes:
+        holds_writes: Whether the budget is used up for now.
     """
 
     def __init__(self, loop: AbstractEventLoop, timing: Timing, state: ServerState) -> None:
@@ -75,25 +81,35 @@ class CatchUpThrottle:
         self._timing = timing
         self._sample = state  # at least an election timeout old when the next state is compared with it
         self._sampled_at = loop.time()
-        self._is_active = False  # the result of the last comparison
-        self._allowed_entries = 0  # since `_sample`, while the throttle is active
-        self._skips_tick = False
+        self._budget_bytes: float | None = None  # until the next sample; None while no learner lags
+        self._used_bytes = 0
+        self._counted_index = 0  # the last entry in `_used_bytes`
         self.holds_writes = False
 
-    def on_round(self) -> None:
-        """Note that a round has had its chance to append entries."""
-        self.holds_writes = self._is_active
-
-    def release(self) -> None:
-        """Let the next round append entries, unless the allowance is used up."""
-        self.holds_writes = self._skips_tick
+    def on_round(self, log: Log) -> None:
+        """Charge the entries that a round has appended to the budget."""
+        if self._budget_bytes is None:
+            return
+        self._used_bytes += bytes_of(log, range(self._counted_index + 1, log.last_index + 1))
+        self._counted_index = log.last_index
+        # The budget is released tick by tick, so that no write waits for most of an election timeout.
+        elapsed_s = self._loop.time() - self._sampled_at + self._timing.heartbeat_interval
+        self.holds_writes = self._used_bytes >= self._budget_bytes * elapsed_s / self._timing.election_timeout
 
     def on_tick(self, view: MembershipView, state: ServerState) -> None:
         if self._loop.time() - self._sampled_at >= self._timing.election_timeout:
             progress = lagging_learner_progress(view, self._sample, state)
-            self._is_active = bool(progress)
-            self._allowed_entries = max(1, int(WRITE_SHARE * min(progress, default=0)))
+            received_bytes = [bytes_of(state.log, indexes) for indexes in progress]
+            self._budget_bytes = WRITE_SHARE * min(received_bytes) if received_bytes else None
+            self._used_bytes = 0
+            self._counted_index = state.log.last_index
             self._sample = state
             self._sampled_at = self._loop.time()
-        appended = state.log.last_index - self._sample.log.last_index
-        self._skips_tick = self._is_active and appended >= self._allowed_entries
+            self.holds_writes = False
+        self.on_round(state.log)
+
+
+def bytes_of(log: Log, indexes: range) -> int:
+    """Return the size of those entries that the log still contains."""
+    contained = range(max(indexes.start, log.first_index), min(indexes.stop, log.last_index + 1))
+    return sum(len(log.entry_at(index).command or b"") + ENTRY_OVERHEAD_BYTES for index in contained)
