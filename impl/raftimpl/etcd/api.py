@@ -83,7 +83,7 @@ class ApiServer:
         for method in self.methods:
             method.max_message_bytes = options.max_message_bytes
         self._by_path = {
-            f"/{method.service}/{method.name}".encode(): method for method in self.methods + health_methods()
+            f"/{method.service}/{method.name}".encode(): method for method in self.methods + health_methods(backend)
         }
         self._leader_monitor = LeaderMonitor(backend)
         self._gateway = Gateway(self.methods, self._leader_monitor)

@@ -56,6 +56,18 @@ class Backend(Protocol):
     def is_learner(self) -> bool:
         """Whether this server is a non-voting member, which includes a new server that is still catching up."""
 
+    @property
+    def is_stalled(self) -> bool:
+        """Whether this server has long been unable to keep up with the cluster, as when its disk hangs."""
+
+    @property
+    def is_disputed(self) -> bool:
+        """Whether the servers' data differs, and no majority has decided whether this server's data is right."""
+
+    @property
+    def suspects(self) -> tuple[int, ...]:
+        """The ids of the members that have diverged or are parties to a dispute, in ascending order."""
+
     async def write(self, request: Write) -> Response:
         """Replicate a write; return its response once this server has applied it."""
 

@@ -79,6 +79,11 @@ class Metrics(Collector):
             ("etcd_server_is_learner", "Whether this server does not vote.", int(backend.is_learner)),
             ("etcd_server_quota_backend_bytes", "Size that raises the alarm NOSPACE.", backend.quota_bytes),
             ("raftproof_server_is_diverged", "Whether a majority has other data.", int(backend.diverged.is_set())),
+            (
+                "raftproof_server_is_disputed",
+                "Whether data differs, and no majority decides.",
+                int(backend.is_disputed),
+            ),
             ("raftproof_server_differing_members", "Members with other data.", len(counts.differing_members)),
             ("raftproof_client_connections", "Connections of clients that are open.", len(connections)),
         ):

@@ -25,7 +25,13 @@ PROBES = ("/health", *CHECKS)
 
 # Values of grpc.health.v1.HealthCheckResponse.ServingStatus
 SERVING = 1
+NOT_SERVING = 2
 SERVICE_UNKNOWN = 3
+
+STATUS_POLL_S = 1.0
+
+DISPUTE = "ALARM CORRUPT (undecided): the servers' data differs, and no majority has decided which is right"
+"""The probes report a dispute but still pass, because a load balancer would otherwise remove every server."""
 
 
 async def probe(backend: Backend, request: HttpRequest) -> HttpResponse:
@@ -34,15 +40,17 @@ async def probe(backend: Backend, request: HttpRequest) -> HttpResponse:
     excluded = query.get("exclude", [])
     if request.path == "/health":
         reason = await unhealthy_reason(backend, "NOSPACE" in excluded, query.get("serializable") == ["true"])
-        body = written({"health": "false" if reason else "true", "reason": reason})
+        reasons = filter(None, (reason, DISPUTE if backend.is_disputed else ""))
+        body = written({"health": "false" if reason else "true", "reason": "; ".join(reasons)})
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, body) if reason else HttpResponse(HTTPStatus.OK, body.encode())
     failures = {check: await failure_of(backend, check) for check in CHECKS[request.path] if check not in excluded}
     lines = "".join(
         f"[-]{check} failed: {reason}\n" if reason else f"[+]{check} ok\n" for check, reason in failures.items()
     )
+    warning = f"[!]data_corruption: {DISPUTE}\n" if backend.is_disputed and "data_corruption" in failures else ""
     if any(failures.values()):
-        return plain(HTTPStatus.SERVICE_UNAVAILABLE, lines)
-    return plain(HTTPStatus.OK, f"{lines}ok" if "verbose" in query else "ok")
+        return plain(HTTPStatus.SERVICE_UNAVAILABLE, lines + warning)
+    return plain(HTTPStatus.OK, f"{lines}{warning}ok" if "verbose" in query else "ok")
 
 
 async def unhealthy_reason(backend: Backend, ignores_alarm: bool, is_serializable: bool) -> str:
@@ -71,17 +79,25 @@ async def failure_of(backend: Backend, check: str) -> str | None:
     return "not supported for learner" if check == "non_learner" and backend.is_learner else None
 
 
-def health_methods() -> list[ApiMethod]:
+def health_methods(backend: Backend) -> list[ApiMethod]:
     """Return gRPC's health service. On the wire, its messages equal protobuf's wrappers of a string and a number."""
+
+    def status_of(service: StringValue) -> int:
+        if service.value:
+            return SERVICE_UNKNOWN
+        return NOT_SERVING if backend.diverged.is_set() else SERVING
 
     async def check(service: StringValue) -> Int32Value:
         if service.value:
             raise RequestError(Code.NOT_FOUND, "unknown service")
-        return Int32Value(value=SERVING)
+        return Int32Value(value=status_of(service))
 
     async def watch(service: StringValue) -> AsyncIterator[Int32Value]:
-        yield Int32Value(value=SERVICE_UNKNOWN if service.value else SERVING)
-        await asyncio.Event().wait()  # the status never changes
+        while True:
+            status = status_of(service)
+            yield Int32Value(value=status)
+            while status_of(service) == status:
+                await asyncio.sleep(STATUS_POLL_S)
 
     return [
         ApiMethod("grpc.health.v1.Health", "Check", CallKind.UNARY, StringValue, check),

@@ -145,7 +145,7 @@ LEADER_CHECKS = 3
 
 
 class LeaderMonitor:
-    """Detects that a server has had no leader for longer than an election takes."""
+    """Detects that a server has had no leader for longer than an election takes, or cannot follow its leader."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -153,7 +153,9 @@ class LeaderMonitor:
     @property
     def present(self) -> bool:
         """Whether there is a leader. Also true before the first leader is known, so clients can reconnect early."""
-        return self._backend.leader != 0 or self._backend.measurements().leader_changes == 0
+        if self._backend.leader:
+            return not self._backend.is_stalled
+        return self._backend.measurements().leader_changes == 0
 
     def require(self) -> None:
         if not self.present:
@@ -164,6 +166,8 @@ class LeaderMonitor:
         while missing < LEADER_CHECKS:
             await asyncio.sleep(LEADER_TIMEOUT_S / LEADER_CHECKS)
             missing = 0 if self.present else missing + 1
+            if missing and self._backend.is_stalled:  # a stall has already lasted longer than an election
+                return
 
     async def guard(self, items: AsyncGenerator[Item, None]) -> AsyncGenerator[Item, None]:
         """Yield the items until the leader is lost; then raise RequestError."""

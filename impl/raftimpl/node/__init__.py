@@ -30,6 +30,7 @@ from raftimpl.node.errors import (
     RequestFailedError,
     RequestRefusedError,
     StateMachineError,
+    StopTimeoutError,
 )
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import StateMachine, SteppedMachine
@@ -56,6 +57,7 @@ __all__ = [
     "StateMachine",
     "StateMachineError",
     "SteppedMachine",
+    "StopTimeoutError",
     "Timing",
     "TlsFiles",
     "restore_backup",

@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from contextlib import AsyncExitStack, closing, suppress
+from contextlib import AsyncExitStack, ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Generic, NamedTuple, Self, TypeVar, overload
 
@@ -13,6 +13,7 @@ from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import JointChange
 from raftimpl.logs import logger
 from raftimpl.net.listener import Listener
+from raftimpl.net.threads import to_thread
 from raftimpl.net.tls import TlsFiles
 from raftimpl.node import bootstrap, membership
 from raftimpl.node.backups import back_up
@@ -22,10 +23,12 @@ from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.errors import (
     ConfigurationError,
+    DiskError,
     OutcomeUnknownError,
     Reason,
     RequestFailedError,
     RequestRefusedError,
+    StopTimeoutError,
 )
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import result_of_read
@@ -84,6 +87,7 @@ class Node(Generic[Machine]):
     Attributes:
         configuration: The settings that the node was started with, and the members recorded on disk.
         driver: The node's internals, exposed for simulations and tests. Not part of the public API.
+        readiness: The probe behind `NodeStatus.is_ready`. Not part of the public API.
     """
 
     def __init__(
@@ -92,16 +96,19 @@ class Node(Generic[Machine]):
         driver: Driver,
         transport: TcpTransport,
         system: SystemCalls,
-        resources: AsyncExitStack,
+        files: ExitStack,
     ) -> None:
         self.configuration = configuration
         self.driver = driver
         self._transport = transport
         self._system = system
         self._changes = MemberChanges(configuration, driver, transport)
-        self._readiness = Readiness(driver)
-        # This task owns the resources, so an error releases them too.
-        self._running = asyncio.create_task(self._run(resources))
+        self.readiness = Readiness(driver)
+        self._rounds = asyncio.create_task(driver.run())
+        duties = (self._complete_join, self.readiness.keep_probing, self._resign_when_unfit)
+        self._background = [asyncio.create_task(duty()) for duty in duties]
+        # This task owns the port and the files, so an error releases them too.
+        self._running = asyncio.create_task(self._run(files))
 
     # Start and stop
 
@@ -148,6 +155,7 @@ class Node(Generic[Machine]):
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
             DiskError: The data directory is unusable.
+            RemovedError: The node was removed from its cluster in an earlier run.
             StateMachineError: The state machine failed to restore the stored snapshot or to replay the log.
         """
         configuration = bootstrap.configuration_for(name, peers, data_dir, listen, tls, token, join)._replace(
@@ -167,11 +175,12 @@ class Node(Generic[Machine]):
         members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)
         configuration = configuration._replace(members=members)
         async with AsyncExitStack() as stack:
-            directory = stack.enter_context(
+            files = stack.enter_context(ExitStack())
+            directory = files.enter_context(
                 closing(parts.directory.create_or_open(configuration.data_dir, members, system))
             )
             bootstrap.log_opened(directory, configuration.data_dir, is_new)
-            new_machine = stack.enter_context(bootstrap.opened_machine(machine, directory, system))
+            new_machine = files.enter_context(bootstrap.opened_machine(machine, directory, system))
             tls = configuration.tls
             dialer = Dialer(
                 members,
@@ -190,7 +199,7 @@ class Node(Generic[Machine]):
                 raise ConfigurationError(f"cannot listen on {configuration.listen_option} {urls}: {error}") from error
             recorder = parts.open_trace(members)
             if recorder:
-                stack.callback(recorder.close)
+                files.callback(recorder.close)
             timing = configuration.timing
             limits = configuration.limits
             # All options are passed, as in the proof of the code: it says nothing about the defaults of other rules.
@@ -212,24 +221,44 @@ class Node(Generic[Machine]):
             )
             bootstrap.abandon_interrupted_force(directory, members, driver.replica)
             has_moved = bootstrap.has_moved(configuration, system)
-            resources = stack.pop_all()  # until here, an error closes all that was opened
-        node = cls(configuration, driver, transport, system, resources)
+            stack.pop_all()  # until here, an error closes all that was opened
+        node = cls(configuration, driver, transport, system, files)
         if has_moved:
-            resources.callback(asyncio.create_task(node._changes.publish_move(directory)).cancel)
+            node._background.append(asyncio.create_task(node._changes.publish_move(directory)))
         return node
 
-    async def _run(self, resources: AsyncExitStack) -> None:
-        async with resources:
-            duties = (self._complete_join, self._readiness.keep_probing, self._resign_when_unfit)
-            background = [asyncio.create_task(duty()) for duty in duties]
-            try:
-                await self.driver.run()
-                logger.info("the node stops, as requested")
-            finally:
-                for task in background:
-                    task.cancel()
-                if on_disk := self.driver.replica.on_disk:  # `close` would wait for its last call, and block the loop
-                    await asyncio.wrap_future(on_disk.thread.finish())
+    async def _run(self, files: ExitStack) -> None:
+        try:
+            await self.driver.stopping.wait()
+        finally:
+            await self._shut_down(files)
+        if self.driver.failure:
+            raise self.driver.failure
+        logger.info("the node stops, as requested")
+
+    async def _shut_down(self, files: ExitStack) -> None:
+        """Finish the last round, and release the port and the files. A hanging disk delays this only for a while."""
+        driver = self.driver
+        now = asyncio.get_running_loop().time
+        timeout_s = driver.timing.request_timeout
+        deadline = now() + timeout_s
+        driver.stop()
+        try:
+            await asyncio.wait([self._rounds], timeout=timeout_s)
+        finally:
+            for task in (self._rounds, *self._background):
+                task.cancel()
+            await asyncio.gather(self._rounds, self._transport.close(), return_exceptions=True)
+            closed = close_in_thread(files, self._system)
+        try:
+            await asyncio.wait_for(asyncio.shield(closed), max(deadline - now(), driver.timing.heartbeat_interval))
+        except TimeoutError:
+            driver.fail(
+                StopTimeoutError(
+                    f"the node has stopped, but its disk or its state machine has not responded for {timeout_s:g} s:"
+                    f" {self.configuration.data_dir} stays locked until it responds, or until this process exits"
+                )
+            )
 
     async def _resign_when_unfit(self) -> None:
         """Transfer leadership whenever this node's state machine has diverged or is blocking the cluster's writes."""
@@ -280,6 +309,9 @@ class Node(Generic[Machine]):
         """Stop the node, and release its port and data directory. Raises the same errors as `wait_stopped`.
 
         If `transfer` is true, a leader first transfers leadership, so that clients need not wait for an election.
+
+        If the disk or a `DiskMachine` hangs, the call raises StopTimeoutError after `Timing.request_timeout`. The node
+        then no longer serves and its port is free, but the data directory stays locked until the disk responds.
         """
         self.driver.require_own_loop()
         try:
@@ -326,7 +358,7 @@ class Node(Generic[Machine]):
             AlreadyAppliedError: This `request_id` was already applied, but its result was not stored.
         """
         result = await self.driver.propose(command, request_id)
-        self._readiness.on_served()
+        self.readiness.on_served()
         return result
 
     @overload
@@ -368,7 +400,7 @@ class Node(Generic[Machine]):
                 result = await asyncio.wrap_future(reading)
             finally:
                 self.driver.require_serving()  # the same, for a command that was before it in the thread
-        self._readiness.on_served()
+        self.readiness.on_served()
         return result
 
     @property
@@ -382,18 +414,23 @@ class Node(Generic[Machine]):
             raise TypeError("a disk machine belongs to its own thread: use read(function)")
         return self.driver.replica.machine  # type: ignore[no-any-return]
 
-    async def backup(self, file: str | os.PathLike[str]) -> None:
+    async def backup(self, file: str | os.PathLike[str], *, allow_disputed: bool = False) -> None:
         """Write a backup file that reflects every command committed before the call.
 
         The node keeps applying commands during the backup. Use `restore_backup` to create a new cluster from the file.
         Cancelling the call does not always prevent the file from being written.
 
+        Args:
+            file: The path of the backup file.
+            allow_disputed: Whether to write the backup even during a dispute, when this node's state may be wrong (see
+                `NodeStatus.is_disputed`). The file does not record the dispute, so keep it apart from other backups.
+
         Raises:
-            RequestFailedError: No quorum responded in time, or the node has stopped.
+            RequestFailedError: No quorum responded in time, the node has stopped, or its state is disputed.
             DiskError: The file cannot be written. The node keeps running, and any existing file is left intact.
             StateMachineError: The state machine failed to take a snapshot.
         """
-        await back_up(self.driver, Path(file).absolute(), self._system)
+        await back_up(self.driver, Path(file).absolute(), self._system, allow_disputed)
 
     async def wait_for_change(self) -> None:
         """Wait until this node applies an entry, learns of a leader change, or stops."""
@@ -404,7 +441,7 @@ class Node(Generic[Machine]):
 
     def status(self) -> NodeStatus:
         """Return the node's status, for health checks, logs and metrics. Thread-safe, and works on a stopped node."""
-        return status_of(self.driver, self._readiness)
+        return status_of(self.driver, self.readiness)
 
     # Leadership
 
@@ -584,3 +621,14 @@ class Node(Generic[Machine]):
             return membership.joint_change(view, dict(zip(add, reads_s, strict=True)), remove, timeout_s)
 
         await self._changes.commit(decide)
+
+
+def close_in_thread(files: ExitStack, system: SystemCalls) -> asyncio.Future[None]:
+    """Close a node's files without blocking the event loop, because closing waits for all their pending calls."""
+    try:
+        thread = system.threads(1, "close")
+    except DiskError:  # the process cannot start another thread
+        return asyncio.ensure_future(to_thread(files.close))
+    closed = thread.submit(files.close)
+    thread.shutdown(wait=False)
+    return asyncio.wrap_future(closed)

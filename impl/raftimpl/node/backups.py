@@ -12,11 +12,12 @@ from itertools import chain
 from pathlib import Path
 
 from raftimpl.core.types import MalformedInputError
+from raftimpl.logs import logger
 from raftimpl.net.threads import to_thread
 from raftimpl.node.bootstrap import peer_urls
 from raftimpl.node.configuration import initial_members
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.errors import DiskError, StateMachineError
+from raftimpl.node.errors import DiskError, Reason, RequestRefusedError, StateMachineError
 from raftimpl.node.records import Sessions
 from raftimpl.node.replica import encoded_header, split_snapshot
 from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members
@@ -30,7 +31,7 @@ FORMAT = b"raftimpl backup 1\n"
 HASH_BYTES = hashlib.sha256().digest_size
 
 
-async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
+async def back_up(driver: Driver, path: Path, system: SystemCalls, allow_disputed: bool) -> None:
     """Write a backup with all commands that are committed now: see `Node.backup`."""
     await driver.confirm_read()
     snapshot: asyncio.Future[Generator[bytes, None, None]] = asyncio.get_running_loop().create_future()
@@ -39,8 +40,9 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
         yield
         if driver.replica.may_snapshot and not snapshot.done():
             try:
+                require_trusted_state(driver, allow_disputed)  # now, because a dispute may have begun during the wait
                 snapshot.set_result(driver.replica.to_snapshot())
-            except StateMachineError as error:  # only the backup fails, because a snapshot changes no state
+            except (RequestRefusedError, StateMachineError) as error:  # only the backup fails: it changes no state
                 snapshot.set_exception(error)
 
     try:
@@ -59,6 +61,16 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
     except (DiskError, StateMachineError):
         driver.require_running()  # a disk machine ends its snapshot when the node stops
         raise
+
+
+def require_trusted_state(driver: Driver, allow_disputed: bool) -> None:
+    """Raise RequestRefusedError if a backup could contain a wrong state without its caller knowing."""
+    driver.require_serving()
+    comparison = driver.comparison
+    if comparison.is_disputed and not allow_disputed:
+        raise RequestRefusedError(Reason.DISPUTED, comparison.problem)
+    if comparison.is_disputed:
+        logger.warning("backing up a disputed state", error=comparison.problem)
 
 
 def write_backup(files: Files, path: Path, snapshot: Generator[bytes, None, None]) -> None:

@@ -23,7 +23,7 @@ from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import UnknownMachine, takes
 from raftimpl.node.membership import membership_view_of
 from raftimpl.node.replica import NewMachine, Replica
-from raftimpl.node.storage.data_dir import DataDir, Members, is_new_directory, recorded_members, require_not_salvaged
+from raftimpl.node.storage.data_dir import DataDir, Members, is_new_directory, recorded_members, require_may_rejoin
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.node.transport.dialer import NO_EPOCHS, AppliedClusterId, Dialer, ask
 from raftimpl.node.transport.protocol import NO_CONNECTION, VERSION, Handshake, HandshakeAnswer
@@ -143,7 +143,7 @@ async def identity(
     if is_new_directory(configuration.data_dir, system):
         return await first_identity(configuration), True
     if not configuration.force_new_cluster:
-        require_not_salvaged(configuration.data_dir, system)
+        require_may_rejoin(configuration.data_dir, system)
         return members, False
     with closing(directory_class.create_or_open(configuration.data_dir, members, system)) as directory:
         require_survivor(directory, members)
@@ -210,7 +210,7 @@ def require_survivor(directory: DataDir, own: Members) -> None:
             f"`force_new_cluster=True`: the state in {directory.path} has diverged from the majority: use another"
             " server or a backup. To keep this state anyway, delete the file `diverged` first"
         )
-    if directory.dispute:
+    if directory.disputes:
         raise ConfigurationError(
             f"`force_new_cluster=True`: the state in {directory.path} differs from another server's, and no majority"
             " has decided which is right. If you trust this state, delete the file `disputed` first"

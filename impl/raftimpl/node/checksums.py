@@ -155,7 +155,7 @@ class ResultChecksum:
 
     def _canonical_dict(self, mapping: dict[Any, Any], depth: int) -> Any:
         items = self._canonical_items(mapping.values(), depth)
-        if all(type(key).__eq__ is str.__eq__ and len(key) <= SHORT_TEXT for key in mapping):
+        if all(map(is_short_string, mapping)):
             return dict(zip(map(str.__str__, mapping), items, strict=True))  # also a plain string for a subclass
         keys = self._canonical_items(mapping, depth)
         return sorted(encode_canonical([key, item]) for key, item in zip(keys, items, strict=True))
@@ -163,6 +163,10 @@ class ResultChecksum:
     def _canonical_items(self, items: Any, depth: int) -> list[Any]:
         self._count(len(items), depth)
         return [item if type(item) in SCALARS else self._canonical(item, depth + 1) for item in items]
+
+
+def is_short_string(value: Any) -> bool:
+    return isinstance(value, str) and type(value).__eq__ in KNOWN_EQUALITIES and len(value) <= SHORT_TEXT
 
 
 def flat_record(mapping: dict[Any, Any]) -> dict[str, Any] | None:

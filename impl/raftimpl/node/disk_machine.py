@@ -119,13 +119,11 @@ class MachineThread:
         self.streamed = Future()
         self._pieces = pieces
 
-    def finish(self) -> Future[None]:
-        """Abort any restore or snapshot at its next piece. Return a future that completes after all submitted work."""
-        self._is_ending = True
-        return self.submit(lambda: None)
-
     def close(self) -> None:
-        """Finish the submitted work, and close the machine. Raises StateMachineError."""
+        """Finish the submitted work, and close the machine. Raises StateMachineError.
+
+        A restore or a snapshot is aborted at its next piece.
+        """
         self._is_ending = True
         try:
             if self._is_open:

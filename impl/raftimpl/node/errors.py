@@ -33,6 +33,13 @@ class DamageError(DiskError):
         return ". ".join(filter(None, (self.description, self.advice, SALVAGE_ADVICE)))
 
 
+class StopTimeoutError(DiskError):
+    """The node has stopped serving, but its disk or its `DiskMachine` has not finished a call in time.
+
+    The data directory stays locked until that call returns. It is safe to exit the process meanwhile.
+    """
+
+
 class RemovedError(RaftError):
     """This node was removed from the cluster, so its data directory can no longer be used."""
 
@@ -57,6 +64,7 @@ class Reason(enum.Enum):
     TOO_MANY_REQUESTS = "too many requests are waiting"
     WRONG_LOOP = "the node belongs to another event loop"
     DIVERGED = "the node's copy of the state has diverged"
+    DISPUTED = "the nodes' copies of the state differ, and this one may be wrong"
     NOT_LEADER = "this node is not the leader"
     NOT_A_VOTER = "the member is not a voter"
     INVALID_URLS = "the URLs of the member are invalid"

@@ -23,6 +23,7 @@ class NodeCollector(Collector):
             ("raft_is_ready", "Whether the node can serve requests.", status.is_ready),
             ("raft_has_leader", "Another name for raft_is_ready.", status.has_leader),
             ("raft_is_diverged", "Whether a majority has another copy of the state.", status.is_diverged),
+            ("raft_is_disputed", "Whether copies differ, and no majority has decided.", status.is_disputed),
             ("raft_has_warning", "Whether snapshots or state hashes fail, or entries must wait.", bool(status.warning)),
             ("raft_term", "The latest term that it knows.", status.term),
             ("raft_last_index", "The last entry of its log.", status.last_index),

@@ -123,6 +123,33 @@ class Checksum(NamedTuple):
     value: int
 
 
+class ReplicaDivergence(msgspec.Struct, frozen=True):
+    """The content of the file `diverged`: the checksum on which a majority has outvoted this server."""
+
+    index: int
+    kind: ChecksumKind
+    description: str
+
+
+class ReplicaDispute(msgspec.Struct, frozen=True):
+    """A mismatch that no majority has decided. The file `disputed` contains a list of these.
+
+    Attributes:
+        checksum: The first checksum of this server that differs from the opponents'.
+        version: The `comparison_version` of the machine that computed the checksum.
+        opponents: The servers with another checksum.
+        description: The message for the operator.
+        is_final: Whether a snapshot that may be an opponent's has replaced this server's copy. Removing the opponents
+            then no longer ends the dispute, because their state lives on here.
+    """
+
+    checksum: Checksum
+    version: str
+    opponents: frozenset[int]
+    description: str
+    is_final: bool = False
+
+
 class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     """A message, outside of Raft, in which a server tells a peer about its replica.
 
@@ -132,11 +159,12 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
         version: The `comparison_version` of the sender's machine.
         checksums: The sender's checksums that the receiver does not have yet.
         is_diverged: Whether a majority has outvoted the sender.
-        is_disputed: Whether the sender has a mismatch that no majority has decided.
+        is_disputed: Whether the sender has any `disputes`. Earlier versions send only this flag.
         is_overloaded: Whether the sender accepts no new entries, so that it should not lead.
         is_copy: Whether the sender's state comes from a peer's snapshot that no majority has confirmed yet.
         term: The sender's current term.
         acknowledged_index: If the sender leads, the last entry that the receiver has acknowledged in this term.
+        disputes: The sender's own mismatches that no majority has decided.
     """
 
     replica: tuple[int, int]
@@ -148,27 +176,7 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     is_copy: bool
     term: int
     acknowledged_index: int
-
-
-class ReplicaDivergence(msgspec.Struct, frozen=True):
-    """The content of the file `diverged`: the checksum on which a majority has outvoted this server."""
-
-    index: int
-    kind: ChecksumKind
-    description: str
-
-
-class ReplicaDispute(msgspec.Struct, frozen=True):
-    """The content of the file `disputed`: this server's checksum in a mismatch that no majority has decided.
-
-    A dispute `is_final` once an opponent's snapshot has replaced the copy, because no comparison can decide it then.
-    """
-
-    checksum: Checksum
-    version: str
-    opponents: frozenset[int]
-    description: str
-    is_final: bool = False
+    disputes: tuple[ReplicaDispute, ...] = ()
 
 
 decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")

@@ -3,7 +3,6 @@
 import asyncio
 import math
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import NamedTuple
 
 from raftimpl.core.types import Role
@@ -59,6 +58,8 @@ class NodeStatus(NamedTuple):
         is_diverged: Whether this node's state machine is known to differ from the majority's. If so, the node refuses
             requests.
         warning: A message about a non-fatal problem, such as a failed snapshot or a slow state machine, or None.
+        is_disputed: Whether the nodes' state machines differ, and no majority has decided whether this node's copy is
+            right. The node keeps serving, but refuses backups.
     """
 
     role: str
@@ -73,6 +74,7 @@ class NodeStatus(NamedTuple):
     error: str | None
     is_diverged: bool = False
     warning: str | None = None
+    is_disputed: bool = False
 
     @property
     def is_stopped(self) -> bool:
@@ -95,15 +97,22 @@ class Readiness:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._now = running_clock(asyncio.get_running_loop())
+        self._started_at = self._now()
         self._served_at = -math.inf
 
     @property
     def is_ready(self) -> bool:
         driver = self._driver
-        has_served = self._now() - self._served_at < READY_ELECTION_TIMEOUTS * driver.timing.election_timeout
-        return (
-            has_served and driver.live_leader is not None and not (driver.applier.is_log_full or driver.disk.divergence)
-        )
+        is_hindered = driver.live_leader is None or driver.applier.is_log_full or driver.disk.divergence
+        return self._is_recent(self._served_at) and not is_hindered
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether all requests have failed for a while. Unlike `is_ready`, this gives a starting node some time."""
+        return not self._is_recent(max(self._started_at, self._served_at))
+
+    def _is_recent(self, time: float) -> bool:
+        return self._now() - time < READY_ELECTION_TIMEOUTS * self._driver.timing.election_timeout
 
     def on_served(self) -> None:
         self._served_at = self._now()
@@ -112,11 +121,14 @@ class Readiness:
         """Make a linearizable read once per election timeout, until cancelled."""
         driver = self._driver
         while True:
-            with suppress(RequestFailedError):
+            try:
                 await driver.confirm_read(is_probe=True)
-                if on_disk := driver.replica.on_disk:  # a client's query may block the thread
-                    await asyncio.wrap_future(on_disk.thread.submit(lambda: None))
-                self.on_served()
+            except RequestFailedError:
+                await asyncio.sleep(driver.timing.heartbeat_interval)  # so that a recovery is noticed at once
+                continue
+            if on_disk := driver.replica.on_disk:  # a client's query may block the thread
+                await asyncio.wrap_future(on_disk.thread.submit(lambda: None))
+            self.on_served()
             await asyncio.sleep(driver.timing.election_timeout)
 
 
@@ -139,6 +151,7 @@ def status_of(driver: Driver, readiness: Readiness) -> NodeStatus:
         driver.reason_to_stop or driver.comparison.problem or None,
         driver.comparison.diverged.is_set(),
         driver.applier.warning or None,
+        driver.comparison.is_disputed,
     )
 
 

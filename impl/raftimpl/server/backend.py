@@ -123,6 +123,19 @@ class NodeBackend:
         leader = self.node.leadership.leader
         return leader.id if leader else 0
 
+    @property
+    def is_stalled(self) -> bool:
+        return self.node.readiness.is_stalled and not self.diverged.is_set()  # a diverged server has its own errors
+
+    @property
+    def is_disputed(self) -> bool:
+        return self.node.driver.comparison.is_disputed
+
+    @property
+    def suspects(self) -> tuple[int, ...]:
+        numbers = self.node.driver.comparison.suspects
+        return tuple(member.id for member in self.members() if member.number in numbers)
+
     def measurements(self) -> Measurements:
         status = self.node.status()
         return Measurements(

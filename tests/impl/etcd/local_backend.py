@@ -28,6 +28,8 @@ class LocalBackend:
     member_id = MEMBER.id
     quota_bytes = -1
     is_learner = False
+    is_stalled = False
+    is_disputed = False
 
     def __init__(self) -> None:
         self.store = Store()
@@ -43,6 +45,10 @@ class LocalBackend:
         for seconds in (0.125, 0.5, 1.0):
             self.fsyncs.observe(seconds)
         self._waiting: list[asyncio.Future[None]] = []
+
+    @property
+    def suspects(self) -> tuple[int, ...]:
+        return (MEMBER.id,) if self.is_disputed or self.diverged.is_set() else ()
 
     async def write(self, request: Write) -> Response:
         if self.delay:

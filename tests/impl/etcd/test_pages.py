@@ -58,6 +58,40 @@ def test_a_diverged_server_shows_no_data_and_says_why() -> None:
     run(scenario)
 
 
+def test_the_health_service_of_grpc_follows_a_divergence(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftimpl.etcd.probes.STATUS_POLL_S", 0.01)
+    serving, not_serving = b"\x08\x01", b"\x08\x02"
+
+    async def scenario(one: Served) -> None:
+        watch = one.channel.unary_stream("/grpc.health.v1.Health/Watch")(b"")
+        assert await watch.read() == serving
+        one.backend.diverged.set()
+        assert await watch.read() == await one.channel.unary_unary("/grpc.health.v1.Health/Check")(b"") == not_serving
+        one.backend.diverged.clear()
+        assert await watch.read() == serving
+        watch.cancel()
+
+    run(scenario)
+
+
+def test_a_disputed_server_stays_in_service_but_says_so_and_refuses_backups() -> None:
+    async def scenario(one: Served) -> None:
+        one.backend.is_disputed = True
+        await one.put(b"a")
+        for page in ("/health", "/readyz?verbose"):
+            status, text = await one.http("GET", page)
+            assert (status, "ALARM CORRUPT (undecided)" in text) == (200, True)
+        assert "raftproof_server_is_disputed 1" in (await one.http("GET", "/metrics"))[1]
+        assert "alarm:CORRUPT" in (await one.call("Maintenance/Status", rpc.StatusRequest())).errors[0]
+        [alarm] = (await one.call("Maintenance/Alarm", rpc.AlarmRequest())).alarms
+        disarm = rpc.AlarmRequest(action="DEACTIVATE", memberID=alarm.memberID, alarm=alarm.alarm)
+        assert "cannot be disarmed" in (await refusal(one.call("Maintenance/Alarm", disarm)))[1]
+        backup = one.method("Maintenance/Snapshot", one.channel.unary_stream)(rpc.SnapshotRequest())
+        assert "this backup could be wrong" in (await refusal(backup.read()))[1]
+
+    run(scenario)
+
+
 def test_prometheus_can_parse_the_metrics() -> None:
     async def scenario(one: Served) -> None:
         await one.put(b"a")

@@ -5,15 +5,18 @@ import json
 import shutil
 from collections.abc import Iterator
 from functools import partial
+from pathlib import Path
 from random import Random
 from typing import Any
 
+import numpy
 import pytest
 from examples.replicated_sqlite import Database
 from structlog.testing import capture_logs
 
 from raftimpl.node import DiskError, Limits, Reason, RequestRefusedError
 from raftimpl.node.metrics import NodeCollector
+from raftimpl.node.storage.files import Files
 from tests.impl.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import Cluster, with_cluster
 from tests.impl.server.machines import until
@@ -165,6 +168,133 @@ async def test_a_new_member_that_diverges_does_not_wait_for_its_promotion(hosts:
     assert refusal.value.reason is Reason.DIVERGED
 
 
+async def join(hosts: Hosts, name: str, machine: Any, learner: bool = False) -> Host:
+    """Add a member through the first host, and wait until it has caught up."""
+    first = hosts[0]
+    await first.process.call(first.node.add_member(f"http://{name}:1", learner=learner))
+    hosts.append(host := Host(name, {first.name: first.peers[first.name], name: f"http://{name}:1"}, hosts.network))
+    await host.restart(machine, joins=True)
+    await host.process.call(host.node.wait_joined())
+    return host
+
+
+def disputed(hosts: Hosts) -> str:
+    return "".join(host.name for host in hosts if host.is_serving and host.status.is_disputed)
+
+
+class Summing(Items):
+    """Has no state hash. Only the result of "sum" shows the state."""
+
+    def apply(self, item: Any) -> Any:
+        return sum(self.items) if item == "sum" else super().apply(item)
+
+
+@pytest.mark.parametrize("machine", [Hashed, Summing])
+@on_hosts
+async def test_a_replacement_decides_a_dispute_after_the_log_is_compacted(hosts: Hosts, machine: Any) -> None:
+    a, b, c = await hosts.begin(machine, machine, machine)
+    c.kill()
+    await asyncio.sleep(3)
+    await a.write(*range(50))
+    assert a.node.driver.state.log.first_index > 1
+    b.node.machine.items[0] = 9000
+    await a.write("sum")
+    await asyncio.sleep(3)
+    await a.process.call(a.node.remove_member("c"))
+    await join(hosts, "d", machine)
+    await asyncio.sleep(3)
+    assert (diverged(hosts), disputed(hosts)) == ("", "abd"), "a copy of the leader's state decides nothing"
+    for host in (a, b, hosts[-1]):
+        await host.write(1)
+        with pytest.raises(RequestRefusedError) as refusal:
+            await host.process.call(host.node.backup("/backup"))
+        assert (refusal.value.reason, host.status.is_ready) == (Reason.DISPUTED, True)
+        await host.process.call(host.node.backup("/backup", allow_disputed=True))
+    await a.process.call(a.node.remove_member("b"))
+    await join(hosts, "e", machine)
+    await asyncio.sleep(3)
+    assert not with_error(hosts)
+    await a.process.call(a.node.backup("/backup"))
+
+
+@on_hosts
+async def test_a_restart_that_rebuilds_the_state_ends_a_dispute(hosts: Hosts) -> None:
+    a, b = await hosts.begin(Hashed, Hashed)
+    await a.write(1)
+    await b.items()
+    b.node.machine.items[0] = 9000
+    await asyncio.wait_for(until(lambda: disputed(hosts) == "ab"), 15)
+    await b.restart()
+    await asyncio.wait_for(until(lambda: b.status.is_ready and not with_error(hosts)), 5)
+
+
+@on_hosts
+async def test_a_party_that_has_not_seen_the_mismatch_reports_the_dispute(hosts: Hosts) -> None:
+    a, b = await hosts.begin(partial(Labelled, "right", []), partial(Labelled, "wrong", []))
+    await asyncio.sleep(3)
+    b.node.driver.comparison.on_report = lambda *_: None
+    await a.write("label")
+    await asyncio.wait_for(until(lambda: disputed(hosts) == "a"), 5)
+    await b.restart()  # a disk machine does not compute its old results again
+    await asyncio.sleep(5)
+    assert disputed(hosts) == "ab"
+
+
+@on_hosts
+async def test_a_single_voter_does_not_outvote_a_learner(hosts: Hosts) -> None:
+    (a,) = await hosts.begin(Hashed)
+    await a.write(1)
+    await join(hosts, "b", Hashed, learner=True)
+    a.node.machine.items[0] = 9000
+    await asyncio.sleep(15)
+    assert (diverged(hosts), disputed(hosts)) == ("", "ab")
+
+
+@on_hosts
+async def test_damage_that_spreads_before_a_result_shows_it_outvotes_nobody(hosts: Hosts) -> None:
+    a, _, c = await hosts.begin(Summing, Summing, None)
+    await asyncio.sleep(3)
+    await a.write(1000)
+    a.node.machine.items[0] = 9000
+    await a.write(*range(30))
+    await c.restart(Summing)
+    for item in (1, 2, "sum"):
+        await c.write(item)
+        await asyncio.sleep(3)
+    assert (diverged(hosts), disputed(hosts)) == ("", "abc")
+
+
+@on_hosts
+async def test_the_voters_do_not_confirm_a_copy_while_a_learner_is_away(hosts: Hosts) -> None:
+    a, b = await hosts.begin(Hashed, Hashed)
+    await a.write(1000)
+    learner = await join(hosts, "c", Hashed, learner=True)
+    await a.process.call(a.node.remove_member("b"))
+    await asyncio.sleep(3)
+    a.node.driver.transport.accepts_report = lambda peer: peer != 2
+    learner.node.driver.transport.accepts_report = lambda peer: False
+    learner.node.driver.comparison.on_report = lambda *_: None
+    a.node.machine.items[0] = 9000
+    await a.write(*range(30))
+    await join(hosts, "d", Hashed)
+    await asyncio.sleep(3)
+    del a.node.driver.transport.accepts_report
+    await learner.restart()
+    await asyncio.sleep(15)
+    assert (diverged(hosts), disputed(hosts), b.is_serving) == ("", "acd", False)
+
+
+@on_hosts
+async def test_the_single_dispute_in_a_file_of_an_earlier_version_is_read(hosts: Hosts) -> None:
+    a, b, _ = await hosts.begin(Items, Items, None)
+    b.kill()
+    earlier = {"checksum": [3, "results", 7], "version": "", "opponents": [0], "description": "differs from a"}
+    Files(b.files).replace_json(Path("/data/disputed"), earlier)
+    await b.restart()
+    await asyncio.sleep(3)
+    assert (b.status.error, a.status.is_disputed) == ("differs from a", True)
+
+
 class Labelled(StoredItems):
     def __init__(self, label: str, items: list[Any], directory: Any) -> None:
         super().__init__(items, directory)
@@ -265,13 +395,45 @@ class LocalResults(Echo):
         return result[0]
 
 
-@pytest.mark.parametrize("machine", [NextVersion, FailingHash, LocalResults])
+class NumpyResults(Items):
+    def apply(self, item: Any) -> Any:
+        super().apply(item)
+        return {"item": numpy.str_(item)}
+
+
+@pytest.mark.parametrize("machine", [NextVersion, FailingHash, LocalResults, NumpyResults])
 @on_hosts
 async def test_what_cannot_be_compared_raises_no_alarm(hosts: Hosts, machine: Any) -> None:
     a, _, _ = await hosts.begin(machine, Echo, Echo)
     await a.write("new")
     await asyncio.sleep(4)
     assert not with_error(hosts)
+
+
+class HighScore(Items):
+    """Its snapshot turns a numpy.int64 into an equal int."""
+
+    def apply(self, points: list[int]) -> Any:
+        self.items = [max(*self.items, 0, numpy.sum(points))]
+        return self.items[0]
+
+    def snapshot(self) -> bytes:
+        return b"[%d]" % self.items[0]
+
+
+@on_hosts
+async def test_a_restart_that_changes_only_the_type_of_a_result_raises_no_alarm(hosts: Hosts) -> None:
+    with capture_logs() as logs:
+        a, _, c = await hosts.begin(HighScore, HighScore, HighScore)
+        await a.write(*[[1, 2, 3]] * 30)
+        await c.restart()
+        for _ in range(3):
+            await a.write([1])
+            await asyncio.sleep(2)
+    assert (type(a.node.machine.items[0]), type(c.node.machine.items[0]), with_error(hosts)) == (numpy.int64, int, "")
+    assert [log["reason"] for log in logs if "not compared" in log["event"]] == [
+        "a result contains a value of the type numpy.int64"
+    ] * 3
 
 
 @on_hosts

@@ -1,16 +1,21 @@
 """A node is ready exactly while it can serve, says why it stops, and shows its status to any thread."""
 
 import asyncio
+import socket
 import sys
+import threading
+from contextlib import suppress
 from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
 
-from raftimpl.node import OutcomeUnknownError
+from raftimpl.node import DiskError, OutcomeUnknownError, StopTimeoutError, Timing
 from raftimpl.node.driver.pending_requests import ProposedBatch
 from tests.impl.node.simulated import Host, Hosts, Items, on_hosts
+from tests.impl.node.test_api import TIMING, Cluster, with_cluster
 from tests.impl.node.test_snapshots import block_machine
+from tests.impl.server.machines import until
 
 
 def ready(hosts: Hosts) -> str:
@@ -71,6 +76,54 @@ async def test_a_node_logs_why_it_stops(hosts: Hosts) -> None:
     with capture_logs() as logs, pytest.raises((OutcomeUnknownError, ConnectionResetError)):
         await a.propose("x")
     assert [(log["log_level"], log["error"]) for log in logs] == [("error", a.status.error)]
+
+
+@pytest.mark.parametrize("hanging", ["log", "commit index"])
+@on_hosts
+async def test_stop_returns_while_the_disk_hangs(hosts: Hosts, hanging: str) -> None:
+    _, b, _ = await hosts.begin()
+    await b.write("x")
+    b.disk.is_hanging = True
+    write = asyncio.create_task(b.propose("y")) if hanging == "log" else asyncio.create_task(b.items())
+    await asyncio.sleep(0.5)
+    with pytest.raises(StopTimeoutError, match="stays locked"):
+        await asyncio.wait_for(b.process.call(b.node.stop()), Timing().request_timeout + 1)
+    await asyncio.gather(write, return_exceptions=True)
+    b.disk.heal()
+    await until(lambda: not b.process)
+    assert b.error is None, "the host checks that the node has closed its files"
+    await b.restart()
+    assert (await b.items())[0] == "x"
+
+
+@with_cluster("a")
+async def test_a_stopped_node_frees_its_port_but_not_its_directory_while_a_thread_hangs(cluster: Cluster) -> None:
+    node = await cluster.start("a", timing=TIMING._replace(request_timeout=0.1))
+    responds = threading.Event()
+    node.driver.disk._syncing.submit(responds.wait)
+    try:
+        with pytest.raises(StopTimeoutError):
+            await node.stop()
+        socket.create_server(("127.0.0.1", node.configuration.listen_urls[0].port)).close()
+        with pytest.raises(DiskError, match="is in use"):
+            await cluster.start("a")
+    finally:
+        responds.set()
+    while cluster["a"] is node:
+        with suppress(DiskError):
+            await cluster.start("a")
+        await asyncio.sleep(0.01)
+
+
+@on_hosts
+async def test_a_leader_answers_reads_during_a_transfer(hosts: Hosts) -> None:
+    a, _, c = await hosts.begin()
+    c.process.pause()
+    transfer = asyncio.create_task(a.process.call(a.node.transfer_leadership("c")))
+    await asyncio.sleep(0.2)
+    await asyncio.wait_for(a.items(), 0.1)
+    with pytest.raises(OutcomeUnknownError):
+        await transfer
 
 
 @on_hosts

@@ -9,6 +9,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.service import LeaderMonitor
+from raftimpl.etcd.services.maintenance import MaintenanceService
 from raftimpl.node.errors import DiskError, RemovedError
 from raftimpl.node.storage.commit_file import encode_index
 from raftimpl.node.storage.files import Files
@@ -122,6 +125,35 @@ async def test_a_forced_cluster_keeps_out_old_members_that_it_never_knew(cluster
     assert all(isinstance(cluster[number].error, RemovedError) for number in (0, 1))
     assert cluster.node(3).state.leader_id != 2, "it has never met the survivor, so it cannot verify the refusal"
     await cluster.put(2)
+
+
+@pytest.mark.parametrize("removal", ["forced cluster", "membership changes"])
+def test_servers_that_know_of_their_removal_start_only_to_force_a_new_cluster(removal: str) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        await cluster.bootstrap(3)
+        if removal == "forced cluster":
+            cluster.kill(0, 1, 2)
+            await force(cluster, 2)
+            cluster[0].start()
+            cluster[1].start()
+        else:
+            await cluster.remove(1, through=2)
+            await cluster.remove(0, through=2)  # the leader applies its own removal
+        await until(lambda: all(isinstance(cluster[number].error, RemovedError) for number in (0, 1)))
+        cluster.kill(2)
+        for number in (0, 1):
+            cluster[number].lose_power()
+            cluster[number].start()
+        await asyncio.sleep(3)
+        assert all("must not start again" in str(cluster[number].error) for number in (0, 1))
+        await force(cluster, 1)
+        cluster.kill(1)
+        cluster[1].options = replace(cluster[1].options, force_new_cluster=False)
+        cluster[1].start()
+        await cluster.put(1)
+
+    scenario()
 
 
 @pytest.mark.parametrize("initial_size", [1, 3])
@@ -290,3 +322,42 @@ async def test_a_store_with_a_flipped_bit_is_outvoted_and_a_restart_rebuilds_it(
     cluster.kill(0)
     cluster[0].start()
     await cluster.put(0)
+
+
+async def alarms_at(cluster: Machines, number: int) -> list[int]:
+    """Return the numbers of the servers for which `etcdctl alarm list` shows CORRUPT at a server."""
+    response = await cluster[number].call(lambda api: MaintenanceService(api).alarm(rpc.AlarmRequest()))
+    corrupt = {alarm.memberID for alarm in response.alarms if alarm.alarm == rpc.AlarmType.CORRUPT}
+    return [other for other in cluster if cluster.id(other) in corrupt]
+
+
+@on_machines
+async def test_every_server_lists_the_alarms_of_a_dispute_and_of_its_decision(cluster: Machines) -> None:
+    await cluster.bootstrap(3)
+    await cluster.put(0, b"key")
+    await cluster.put(2)
+    cluster.isolate(2)
+    current = cluster.node(1).replica.machine.store._contents.current
+    current[b"key"] = replace(current[b"key"], value=b"damaged")
+    await until(lambda: cluster[0].latest.backend.is_disputed and cluster[1].latest.backend.is_disputed)
+    assert [await alarms_at(cluster, number) for number in (0, 1)] == [[0, 1], [0, 1]]
+    await cluster.put(1)
+    cluster.network.heal()
+    await until(cluster[1].latest.backend.diverged.is_set)
+    await asyncio.sleep(1)
+    assert [await alarms_at(cluster, number) for number in (0, 1, 2)] == [[1], [1], [1]]
+
+
+@on_machines
+async def test_a_stream_that_requires_a_leader_ends_soon_after_the_disk_hangs(cluster: Machines) -> None:
+    await cluster.bootstrap(3)
+    monitor = LeaderMonitor(cluster[1].latest.backend)
+    lost = asyncio.create_task(cluster[1].call(lambda _: monitor.lost()))
+    await asyncio.sleep(5)
+    assert not lost.done()
+    cluster[1].disk.is_hanging = True
+    await cluster.put(0)
+    await asyncio.wait_for(lost, 4 * TIMING.election_timeout + 1)
+    assert not monitor.present
+    cluster[1].disk.heal()
+    await asyncio.wait_for(until(lambda: monitor.present), 2 * TIMING.election_timeout)

@@ -8,19 +8,20 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.impl.etcd.api_server import Served, eventually, run
+from raftimpl.store import errors
+from tests.impl.etcd.api_server import Served, eventually, run, served
 
 ETCDCTL = shutil.which("etcdctl")
 pytestmark = pytest.mark.skipif(ETCDCTL is None, reason="etcdctl is not installed")
 
 
 async def etcdctl(
-    one: Served, *arguments: str, stdin: str = "", until: Callable[[str], object] = lambda _: False
+    one: Served, *arguments: str, stdin: str = "", endpoints: str = "", until: Callable[[str], object] = lambda _: False
 ) -> str:
     """Run etcdctl; return what it prints, errors too, without its own log. It is ended when that is as wanted."""
     process = await asyncio.create_subprocess_exec(
         str(ETCDCTL), *arguments,
-        env={**os.environ, "ETCDCTL_API": "3", "ETCDCTL_ENDPOINTS": f"127.0.0.1:{one.port}"},
+        env={**os.environ, "ETCDCTL_API": "3", "ETCDCTL_ENDPOINTS": endpoints or f"127.0.0.1:{one.port}"},
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
     )  # fmt: skip
     assert process.stdin is not None
@@ -122,5 +123,22 @@ def test_compound_commands_work(command: list[str], expected: Callable[[str], ob
         words = [path if word == "PATH" else word for word in command]
         answer = await etcdctl(one, *words, until=lambda text: expected(text.replace(path, "PATH")))
         assert expected(answer.replace(path, "PATH")), answer
+
+    run(scenario)
+
+
+def test_a_write_that_a_diverged_server_refuses_is_repeated_at_another_endpoint() -> None:
+    async def scenario(healthy: Served) -> None:
+        async with served() as diverged:
+            refused = []
+
+            async def refuse(request: object) -> None:
+                refused.append(request)
+                raise errors.diverged()
+
+            diverged.backend.write = refuse
+            endpoints = f"127.0.0.1:{diverged.port},127.0.0.1:{healthy.port}"
+            while not refused:
+                assert (await etcdctl(healthy, "put", "a", "b", endpoints=endpoints)).endswith("OK\n")
 
     run(scenario)

@@ -34,7 +34,7 @@ def inspect(
       0  all directories are intact
       1  a directory is damaged, or its state has diverged from the majority's
       2  a directory is in use, is not a data directory, or cannot be read
-      3  inconclusive: no file is damaged, but even the most up-to-date log lacks a committed entry
+      3  inconclusive: no file is damaged, but a state is disputed, or even the best log lacks a committed entry
 
     Examples:
       raftproof data inspect s0.raftproof

@@ -39,6 +39,8 @@ class DirectoryReport(msgspec.Struct, frozen=True):
     damage: list[str]
     is_salvaged: bool
     is_diverged: bool
+    is_disputed: bool
+    is_removed: bool
     has_machine_files: bool
     server: str | None
     cluster_id: str | None
@@ -73,7 +75,9 @@ class InspectionResult(BaseResult):
         if any(report.is_damaged for report in self.reports):
             return replace(conclusion, outcome="violated")
         if missing := missing_entries(self.reports):
-            return conclusion.with_open(f"the most up-to-date log is missing the committed {missing}")
+            conclusion = conclusion.with_open(f"the most up-to-date log is missing the committed {missing}")
+        if any(report.is_disputed for report in self.reports):
+            conclusion = conclusion.with_open("the servers' states differ, and no majority has decided which is right")
         return conclusion
 
 
@@ -90,6 +94,8 @@ def report_of(found: Inspection) -> DirectoryReport:
         damage=found.damage,
         is_salvaged=found.is_salvaged,
         is_diverged=found.is_diverged,
+        is_disputed=found.is_disputed,
+        is_removed=found.is_removed,
         has_machine_files=found.has_machine_files,
         server=found.members.me.name if found.members else None,
         cluster_id=f"{found.identity.cluster:x}" if found.identity else None,
@@ -213,7 +219,8 @@ def directory_lines(report: DirectoryReport, verbose: bool) -> list[str]:
     if report.damage:
         rows += [("lost", loss) for loss in losses(report)]
     rows += [("warning", warning) for warning in warnings_about(report)]
-    lines = [f"{report.path}: {'DAMAGED' if report.is_damaged else 'intact'}"]
+    condition = "disputed" if report.is_disputed else "intact"
+    lines = [f"{report.path}: {'DAMAGED' if report.is_damaged else condition}"]
     for label, text in rows:
         indented_label = f"  {label:<9} "
         # A description of damage contains the path of a file.
@@ -229,6 +236,10 @@ def warnings_about(report: DirectoryReport) -> list[str]:
         warnings.append(MACHINE_ADVICE)
     if report.is_diverged:
         warnings.append("this server's state has diverged from the majority, so prefer another directory")
+    if report.is_disputed:
+        warnings.append("this server's state differs from another server's, and may be the wrong one")
+    if report.is_removed:
+        warnings.append("this server was removed from its cluster, so it can only start a new cluster")
     if report.is_salvaged:
         warnings.append("this is a salvaged copy, which can only start a new cluster")
     return warnings

@@ -17,14 +17,14 @@ from structlog.contextvars import bind_contextvars, merge_contextvars
 from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.recorder import StepRecorder
-from raftimpl.node.errors import DiskError, RequestFailedError
+from raftimpl.node.errors import DiskError, RequestFailedError, StopTimeoutError
 from raftimpl.node.limits import Timing
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
 from raftimpl.server.process import Build, StartedServer, started
 from raftimpl.store import errors
 from raftimpl.store.errors import RequestError
-from raftproof.torture.checks import FailedCheckError
+from raftproof.torture.checks import POLL_INTERVAL_S, FailedCheckError
 from raftproof.torture.nemesis import Link
 from raftproof.torture.simulated.disk import DATA_DIR, ProcessSystem, SimulatedDataDir, VirtualDisk
 from raftproof.torture.simulated.limits import LIMITS
@@ -119,6 +119,9 @@ class VirtualHost:
             failure = error
         if process is self.process:
             self.is_serving = False
+            if failure:
+                await wait_for_slow_disk(system)
+            failure = None if isinstance(failure, StopTimeoutError) else failure
             self._end(process, await leftovers(process, system) or failure)
 
     def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -142,9 +145,21 @@ def host_links(hosts: Sequence[VirtualHost], links: Iterable[Link]) -> set[tuple
     return {(hosts[sender].host_name, hosts[receiver].host_name) for sender, receiver in links}
 
 
+def open_data_files(system: ProcessSystem) -> list[str]:
+    return [path for path in system.open_paths() if Path(path).is_relative_to(DATA_DIR)]
+
+
+async def wait_for_slow_disk(system: ProcessSystem) -> None:
+    """Give a node that has not waited for its disk the time to close its files once the disk responds."""
+    waited_s = 0.0
+    while open_data_files(system) and waited_s < CALLS_AFTER_STOP_S:
+        await asyncio.sleep(POLL_INTERVAL_S)
+        waited_s = 0.0 if system.disk.is_hanging else waited_s + POLL_INTERVAL_S
+
+
 async def leftovers(process: NetworkedProcess, system: ProcessSystem) -> FailedCheckError | None:
     """Check that a stopped node leaves nothing behind, because the program around it may live on."""
-    if paths := [path for path in system.open_paths() if Path(path).is_relative_to(DATA_DIR)]:
+    if paths := open_data_files(system):
         return FailedCheckError("open files", f"it has stopped, but keeps {', '.join(paths)} open")
     if process.calls:
         await asyncio.wait(process.calls, timeout=CALLS_AFTER_STOP_S)

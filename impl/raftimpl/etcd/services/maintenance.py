@@ -32,6 +32,13 @@ STALE_BACKUP = (
     " the majority is lost, restart this one with --force-new-cluster"
 )
 
+DISPUTED_BACKUP = (
+    "raftproof: the servers' data differs and no majority has decided which is right, so this backup could be wrong:"
+    " see `etcdctl alarm list`, and replace the wrong server; to keep this server's data, copy its directory"
+)
+
+LASTING_ALARM = "raftproof: the alarm CORRUPT cannot be disarmed: it ends when the wrong server is rebuilt or replaced"
+
 
 class ClusterService:
     """Lists and changes the members. As in etcd, the headers have no revision."""
@@ -101,26 +108,32 @@ class MaintenanceService:
         activates = message.action == rpc.AlarmRequest.ACTIVATE
         if activates and message.alarm != rpc.AlarmType.NOSPACE:
             raise not_supported("other alarms than NOSPACE")
-        await self._backend.confirm_read()
-        members = self._backend.store.alarms
+        if not (message.action == rpc.AlarmRequest.GET and self._backend.diverged.is_set()):  # it refuses all reads
+            await self._backend.confirm_read()
+        active = self._alarms()
+        named = rpc.AlarmMember(memberID=message.memberID, alarm=message.alarm)
         if message.action == rpc.AlarmRequest.GET:
-            members = frozenset() if message.alarm == rpc.AlarmType.CORRUPT else members
-        elif message.alarm == rpc.AlarmType.NOSPACE and (activates or message.memberID in members):
-            await self._backend.write(Alarm(message.memberID, activates))
-            members = frozenset({message.memberID})
+            alarms = [alarm for alarm in active if message.alarm in (rpc.AlarmType.NONE, alarm.alarm)]
+        elif not (activates or named in active):
+            alarms = []
+        elif message.alarm == rpc.AlarmType.CORRUPT:
+            raise RequestError(Code.FAILED_PRECONDITION, LASTING_ALARM)
         else:
-            members = frozenset()
-        alarms = [rpc.AlarmMember(memberID=id, alarm="NOSPACE") for id in sorted(members)]
+            await self._backend.write(Alarm(message.memberID, activates))
+            alarms = [named]
         return rpc.AlarmResponse(header=self._header(), alarms=alarms)
+
+    def _alarms(self) -> list[rpc.AlarmMember]:
+        """Return the active alarms. NOSPACE comes first, because `etcdctl alarm disarm` stops at the first refusal."""
+        no_space = [rpc.AlarmMember(memberID=id, alarm="NOSPACE") for id in sorted(self._backend.store.alarms)]
+        return no_space + [rpc.AlarmMember(memberID=id, alarm="CORRUPT") for id in self._backend.suspects]
 
     async def status(self, _: rpc.StatusRequest) -> rpc.StatusResponse:
         """Return the status of the server, even without a leader."""
         measured = self._backend.measurements()
         size = self._backend.store.size
         leader = self._backend.leader
-        alarms = [f"memberID:{member} alarm:NOSPACE " for member in sorted(self._backend.store.alarms)]
-        if self._backend.diverged.is_set():
-            alarms.append(f"memberID:{self._backend.member_id} alarm:CORRUPT ")
+        alarms = [f"memberID:{alarm.memberID} alarm:{rpc.AlarmType.Name(alarm.alarm)} " for alarm in self._alarms()]
         alarms += [f"raftproof: the data of member {member:x} differs" for member in measured.differing_members]
         return rpc.StatusResponse(
             header=self._header(),
@@ -164,6 +177,8 @@ class MaintenanceService:
             raise RequestError(Code.RESOURCE_EXHAUSTED, f"raftproof: {MAX_SNAPSHOTS} snapshots are being sent already")
         async with self._snapshots:
             await turn()
+            if self._backend.is_disputed:
+                raise RequestError(Code.FAILED_PRECONDITION, DISPUTED_BACKUP)
             async for piece in snapshot_of(self._backend.store.to_snapshot()):
                 yield piece
 

@@ -35,6 +35,11 @@ TIMEOUT = re.compile(rb"([0-9]{1,8})([HMSmun])")
 UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9}
 """Units of `grpc-timeout` in seconds."""
 
+TRY_ANOTHER_SERVER = RequestError(Code.UNAVAILABLE, "there is no connection available")
+"""The only error after which etcd's Go client repeats a write at another endpoint. It must have had no effect."""
+
+KEY_WRITES = ("Put", "DeleteRange", "Txn", "Compact")
+
 
 class MessageReader:
     """Splits received bytes into messages, and decodes them on demand to save memory."""
@@ -110,6 +115,7 @@ class GrpcCall(StreamHandler):
         self._leader_monitor = leader_monitor
         self._reader = MessageReader(method)
         self._needs_leader = headers.get(b"hasleader") == b"true"
+        self._is_go_client = b"grpc-go/" in headers.get(b"user-agent", b"")
         self._has_ended = False  # a response, the deadline and the client race to end a call; only the first counts
         self._deadline: asyncio.TimerHandle | None = None
         timeout = headers.get(b"grpc-timeout")
@@ -146,7 +152,8 @@ class GrpcCall(StreamHandler):
         try:
             await self._respond(request)
         except RequestError as refusal:
-            self._refuse(refusal)
+            is_repeatable = self._is_go_client and self._method.name in KEY_WRITES and refusal == errors.diverged()
+            self._refuse(TRY_ANOTHER_SERVER if is_repeatable else refusal)
         except Exception as error:
             self._refuse(RequestError(Code.INTERNAL, "raftproof: the server failed to answer"))
             report(error)

@@ -5,14 +5,20 @@ different library version, or a flipped bit. To detect this, the leader regularl
 applying that entry, each server sends its peers a checksum of the results since the previous comparison point, and
 optionally a checksum of its state.
 
-A server that is outvoted by a majority has *diverged*. It refuses requests and sends no snapshots. Because its log is
-intact, it still votes and stores entries, so an alarm never costs the cluster its quorum. If no majority agrees, all
-servers report the mismatch and keep serving. docs/design/server.md explains the reasons for these rules.
+One rule decides who is right: only a majority of the voters can, and only if it consists of at least two servers with
+independent states. A state that came from a peer's snapshot is not independent until a state hash has confirmed it.
+
+- A server that this majority outvotes has *diverged*. It refuses requests and sends no snapshots. Because its log is
+  intact, it still votes and stores entries, so an alarm never costs the cluster its quorum.
+- A mismatch that no such majority decides is a *dispute*. All servers keep serving, but they report the dispute and
+  refuse backups. It ends when a majority decides it, when one side is rebuilt and agrees, or when one side is removed.
+
+docs/design/server.md explains the reasons for these rules.
 """
 
 import asyncio
 import math
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
@@ -41,11 +47,16 @@ IDLE_ELECTION_TIMEOUTS = 10
 HASH_SHARE = 0.01
 """The share of its time that a leader plans for hashing its state. So a large state is compared less often."""
 
+MIN_WITNESSES = 2
+"""A single voter is a majority, but it is no more likely to be right than the learner that disagrees with it."""
+
 GUIDE = 'see "Rebuild a node that has diverged" in the library guide'
+
+DISPUTE_GUIDE = 'see "Decide a dispute" in the library guide'
 
 OVERWRITTEN = (
     "the leader's snapshot has replaced this node's copy while the two differed and no majority had decided, so all"
-    f" copies may be wrong; {GUIDE}"
+    f" copies may be wrong; {DISPUTE_GUIDE}"
 )
 
 
@@ -54,12 +65,16 @@ class ReplicaComparison:
 
     Attributes:
         diverged: Set while a majority has outvoted this server.
+        is_disputed: Whether the cluster has a dispute, and no majority has confirmed this server's copy.
+        suspects: The servers that are known to have diverged, and the parties to the disputes. May include this server.
         differing: The peers whose copies are known to differ from this server's.
         problem: Why this server's copy is wrong or in doubt; empty if it is neither.
     """
 
     def __init__(self, me: int, applier: Applier, disk: Disk, transport: Transport, timing: Timing) -> None:
         self.diverged = asyncio.Event()
+        self.is_disputed = False
+        self.suspects: Servers = frozenset()
         self.differing: Servers = frozenset()
         self.problem = ""
         self._now = asyncio.get_running_loop().time
@@ -78,19 +93,20 @@ class ReplicaComparison:
         self._has_new_replica = True  # anywhere in the cluster, since this server last proposed a comparison point
         self._proposed_at = -math.inf
         self._reported_at = -math.inf
-        if disk.dispute and not disk.dispute.is_final:
-            self._resume(disk.dispute)
-        self._publish()
+        self._resume_disputes()
+        self._publish({})
 
-    def _resume(self, dispute: ReplicaDispute) -> None:
-        """Continue a dispute after a restart. Without a state hash, the old checksum may be the only evidence."""
+    def _resume_disputes(self) -> None:
+        """Continue the disputes with a new replica. Without a state hash, an old checksum may be the only evidence."""
         replica = self._replica
-        index = dispute.checksum.log_index
-        is_recomputed = index > replica.applied_index or any(new.log_index == index for new in replica.checksums)
-        if dispute.version != replica.comparison_version:
-            self._disk.record_dispute(None)
-        elif not (is_recomputed or replica.offers_hash):
-            replica.checksums.append(dispute.checksum)
+        disputes = self._disk.disputes
+        disputes = tuple(each for each in disputes if each.is_final or each.version == replica.comparison_version)
+        self._disk.record_disputes(disputes)
+        for dispute in disputes:
+            index = dispute.checksum.log_index
+            is_recomputed = index > replica.applied_index or any(new.log_index == index for new in replica.checksums)
+            if not (is_recomputed or replica.offers_hash or dispute.is_final):
+                replica.checksums.append(dispute.checksum)
 
     def next_point(self) -> bytes | None:
         """Return the comparison point that the leader should append now, if any. A single-node cluster needs none."""
@@ -123,10 +139,14 @@ class ReplicaComparison:
     def on_snapshot_from(self, leader: int | None) -> None:
         """Record that a leader's snapshot replaces this server's copy, which may have been the last correct one."""
         self._disk.record_copy(True)
-        dispute = self._disk.dispute
-        if dispute and leader not in self._witnesses - dispute.opponents - self.differing:
-            logger.error("a snapshot replaces a disputed copy of the state", error=OVERWRITTEN)
-            self._disk.record_dispute(replace(dispute, description=OVERWRITTEN, is_final=True))
+        disputes = []
+        for dispute in self._disk.disputes:
+            if dispute.is_final or leader in self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind):
+                disputes.append(dispute)
+            else:
+                logger.error("a snapshot replaces a disputed copy of the state", error=OVERWRITTEN)
+                disputes.append(replace(dispute, description=OVERWRITTEN, is_final=True))
+        self._disk.record_disputes(tuple(disputes))
 
     def tick(self, state: ServerState, view: MembershipView) -> None:
         """Collect this server's new checksums, renew the verdict, and report to the peers."""
@@ -135,8 +155,7 @@ class ReplicaComparison:
             self._restores += 1
             self._tally.forget(self._me)
             self._informed.clear()
-            if self._disk.dispute and not self._disk.dispute.is_final:
-                self._disk.record_dispute(None)
+            self._resume_disputes()
         checksums = self._replica.take_checksums()
         for checksum in checksums:
             self._tally.add(self._me, checksum)
@@ -161,11 +180,12 @@ class ReplicaComparison:
             version=self._replica.comparison_version,
             checksums=new_checksums if peer in self._informed else self._tally.checksums_of(self._me),
             is_diverged=self.diverged.is_set(),
-            is_disputed=self._disk.dispute is not None,
+            is_disputed=bool(self._disk.disputes),
             is_overloaded=self._applier.is_overloaded,
             is_copy=self._disk.is_copy,
             term=state.current_term,
             acknowledged_index=state.match_index[peer] if is_follower else 0,
+            disputes=self._disk.disputes,
         )
         self._transport.send_report(peer, report)
         self._informed.add(peer)
@@ -184,7 +204,7 @@ class ReplicaComparison:
         if new := differing - self.differing:
             logger.error("the copies of the state differ between servers", differs_from=names_of(new, view))
         self.differing = differing | self.diverged_peers
-        outvoted = self._outvoted_at(self._me)
+        outvoted = self._tally.outvoted_at(self._me, self._witnesses, self._is_decisive)
         if outvoted and not self._disk.divergence:
             index, kind = outvoted
             description = f"this node and the majority disagree on the {kind.value} at entry {index}; {GUIDE}"
@@ -192,36 +212,72 @@ class ReplicaComparison:
         elif self._disk.divergence and not outvoted and self._may_serve_again(self._disk.divergence):
             self._disk.record_divergence(None)
             logger.warning("no majority disagrees with this node any more, so it serves again")
-        self._renew_dispute(
-            frozenset(peer for peer in differing - self.diverged_peers if not self._outvoted_at(peer)), view
+        self._disk.record_disputes(() if self._disk.divergence else self._own_disputes(differing, view))
+        self._publish(self._disputes_of_peers(view))
+
+    def _own_disputes(self, differing: Servers, view: MembershipView) -> tuple[ReplicaDispute, ...]:
+        """Return this server's undecided mismatches. They must outlast restarts, which forget checksums."""
+        disputes = list(self._disk.disputes)
+        known = Servers().union(*(dispute.opponents for dispute in disputes))
+        for peer in sorted(differing - known - self.diverged_peers):
+            if checksum := self._tally.first_mismatch(self._me, peer):
+                difference = f"this node's copy differs from {names_of({peer}, view)}"
+                description = f"{difference}, and no majority decides; {DISPUTE_GUIDE}"
+                disputes.append(
+                    ReplicaDispute(checksum, self._replica.comparison_version, Servers({peer}), description)
+                )
+        return tuple(
+            dispute for dispute in disputes if self._is_open(dispute, self._reconciled_since(dispute.checksum))
         )
-        self._publish()
 
-    def _renew_dispute(self, undecided: Servers, view: MembershipView) -> None:
-        """Record an undecided mismatch. It must outlast restarts, which forget checksums but mend nothing."""
-        dispute = self._disk.dispute
-        if self._disk.divergence or (dispute and not undecided and self._is_settled(dispute)):
-            self._disk.record_dispute(None)
-        elif undecided and not dispute and (checksum := self._tally.first_mismatch(self._me, undecided)):
-            description = f"this node's copy differs from {names_of(undecided, view)}, and no majority decides; {GUIDE}"
-            self._disk.record_dispute(
-                ReplicaDispute(checksum, self._replica.comparison_version, undecided, description)
-            )
+    def _disputes_of_peers(self, view: MembershipView) -> dict[Servers, str]:
+        """Return the parties and a description of each dispute that a peer reports.
 
-    def _is_settled(self, dispute: ReplicaDispute) -> bool:
-        if dispute.is_final:
-            return False
-        opponents = dispute.opponents - self._configuration.removed
-        is_upheld = any(peer not in self._reports or self._reports[peer].is_disputed for peer in opponents)
-        return not is_upheld or self._agrees_with_majority(dispute.checksum.log_index, dispute.checksum.kind)
+        These concern this server too, even if its own checksums show nothing: its state may be a copy of a party's, or
+        it may be a party that has restarted before it received the other side's checksum.
+        """
+        descriptions = {}
+        for peer, report in self._reports.items():
+            for dispute in report.disputes:
+                if dispute.version == self._replica.comparison_version and self._is_open(dispute):
+                    parties = (dispute.opponents - self._configuration.removed) | {peer}
+                    descriptions[parties] = (
+                        f"the copy of {names_of({peer}, view)} is disputed, and no majority has confirmed this node's;"
+                        f" {DISPUTE_GUIDE}"
+                    )
+        return descriptions
 
-    def _publish(self) -> None:
-        finding = self._disk.divergence or self._disk.dispute
-        self.problem = problem = finding.description if finding else ""
+    def _is_open(self, dispute: ReplicaDispute, reconciled: Servers = frozenset()) -> bool:
+        """Return whether a dispute still casts doubt on this server's copy. The `reconciled` servers agree again."""
+        opponents = dispute.opponents - self._configuration.removed - self.diverged_peers - reconciled
+        agreeing = self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind)
+        return bool(opponents or dispute.is_final) and not self._is_decisive(agreeing & self._witnesses)
+
+    def _reconciled_since(self, checksum: Checksum) -> Servers:
+        """Return the servers that agree with this one again, unless a snapshot may have made them agree."""
+        recomputed = self._tally.agreeing_at(self._me, checksum.log_index, checksum.kind)
+        independent = self._witnesses if self._me in self._witnesses else Servers()
+        return self._agreeing_since(checksum.log_index, checksum.kind) & (recomputed | independent)
+
+    def _publish(self, disputes_of_peers: Mapping[Servers, str]) -> None:
+        divergence = self._disk.divergence
+        disputes = {dispute.opponents | {self._me}: dispute.description for dispute in self._disk.disputes}
+        descriptions = [*disputes.values(), *disputes_of_peers.values()]
+        self.problem = problem = divergence.description if divergence else next(iter(descriptions), "")
         self._applier.keep_log(bool(problem))
-        if not self._disk.divergence:
+        was_disputed = self.is_disputed
+        self.is_disputed = bool(problem) and not divergence
+        if divergence:
+            self.suspects = self.diverged_peers | {self._me}
+        else:
+            parties = self._disputed_peers.union(*disputes, *disputes_of_peers)
+            self.suspects = (self.diverged_peers | parties) - self._configuration.removed
             self.diverged.clear()
-        elif not self.diverged.is_set():
+        if self.is_disputed and not was_disputed:
+            logger.error("the state is disputed: this node keeps serving, but refuses backups", error=problem)
+        elif was_disputed and not problem:
+            logger.info("the dispute about the state has ended")
+        elif divergence and not self.diverged.is_set():
             logger.error("this node has diverged, and refuses requests", error=problem)
             self.diverged.set()
             self._applier.refuse_clients(Reason.DIVERGED, problem)
@@ -229,6 +285,10 @@ class ReplicaComparison:
     @property
     def diverged_peers(self) -> Servers:
         return frozenset(peer for peer, report in self._reports.items() if report.is_diverged)
+
+    @property
+    def _disputed_peers(self) -> Servers:
+        return frozenset(peer for peer, report in self._reports.items() if report.is_disputed)
 
     @property
     def unfit_peers(self) -> Servers:
@@ -245,33 +305,34 @@ class ReplicaComparison:
         voter_sets = self._configuration.voter_sets
         return all(len(voters.intersection(servers)) >= majority(len(voters)) for voters in voter_sets)
 
-    def _outvoted_at(self, server: int) -> tuple[int, ChecksumKind] | None:
-        return self._tally.outvoted_at(server, self._witnesses, self._is_majority)
+    def _is_decisive(self, witnesses: Collection[int]) -> bool:
+        return len(witnesses) >= MIN_WITNESSES and self._is_majority(witnesses)
 
     def _is_copy_confirmed(self) -> bool:
-        """Return whether the state from a peer's snapshot agrees with a majority of witnesses, or with all voters."""
-        has_hash = self._replica.offers_hash and not self._applier.hash_error
-        disputed = {peer for peer, report in self._reports.items() if report.is_disputed}
-        kind = ChecksumKind.STATE if has_hash else ChecksumKind.RESULTS
+        """Return whether the state from a peer's snapshot is right, or else no member has a better one.
+
+        Only a state hash can tell, because equal results may come from different states.
+        """
+        is_undisputed = not (self._disputed_peers or self._disk.disputes)
         return any(
-            self._is_majority(group & self._witnesses) or group >= self._configuration.all_voters
-            for group in self._tally.agreeing_since(self._me, 0, kind)
-            if self._tally.are_united(group) and not group & disputed  # unrelated results can agree by chance
+            self._is_decisive(group & self._witnesses) or (is_undisputed and group >= self._configuration.members)
+            for group in self._tally.agreeing_since(self._me, 0)
+            if self._tally.are_united(group)
         )
 
     def _may_serve_again(self, divergence: ReplicaDivergence) -> bool:
         """Return whether this server was rebuilt and agrees with a majority, or whether no voter would serve at all."""
-        is_rebuilt = self._agrees_with_majority(divergence.index, divergence.kind)
+        agreeing = self._agreeing_since(divergence.index, divergence.kind)
+        is_rebuilt = self._is_majority(agreeing & (self._witnesses | {self._me}))
         return is_rebuilt or self._configuration.all_voters <= self.diverged_peers | {self._me}
 
-    def _agrees_with_majority(self, index: int, kind: ChecksumKind) -> bool:
-        """Return whether a majority shares this server's checksum that was in question, or a later state hash."""
-        groups = [
-            self._tally.agreeing_at(self._me, index, kind),
-            *self._tally.agreeing_since(self._me, index, ChecksumKind.STATE),
-        ]
-        supporters = (self._witnesses - self.differing) | {self._me}
-        return any(self._is_majority(group & supporters) for group in groups)
+    def _agreeing_since(self, index: int, kind: ChecksumKind) -> Servers:
+        """Return the servers that agree with this one on a given checksum, or on a later state hash.
+
+        This server is among them, unless it has no such checksum. A server that has ever differed is not.
+        """
+        at_the_point = self._tally.agreeing_at(self._me, index, kind)
+        return at_the_point.union(*self._tally.agreeing_since(self._me, index)) - self.differing
 
 
 def names_of(servers: Collection[int], view: MembershipView) -> str:

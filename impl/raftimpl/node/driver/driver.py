@@ -117,8 +117,8 @@ class Driver:
         self._wakeup = asyncio.Event()  # set whenever another round may have work
         self._outputs: list[core.Output] = []  # of this round; most wait for its fsync
         self._timers = LoopTimers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
-        self.is_stopping = False  # once true, it stays so: a restart makes a new driver
-        self._failure: Exception | None = None  # the first one, because later ones may only be its effects
+        self.stopping = asyncio.Event()  # once set, it stays so: a restart makes a new driver
+        self.failure: Exception | None = None  # the first one, because later ones may only be its effects
 
         # The requests of this server's clients
         last_batch = replica.sessions.get(server, NO_BATCH)
@@ -197,18 +197,23 @@ class Driver:
             raise RequestRefusedError(Reason.DIVERGED, self.comparison.problem)
 
     @property
+    def is_stopping(self) -> bool:
+        return self.stopping.is_set()
+
+    @property
     def is_running(self) -> bool:
         return not self.is_stopping and os.getpid() == self._process
 
     @property
     def reason_to_stop(self) -> str:
         """Why the driver has failed. Empty while the driver is running, and after a normal `stop`."""
-        return str(self._failure or "") if os.getpid() == self._process else FORKED
+        return str(self.failure or "") if os.getpid() == self._process else FORKED
 
     async def move_leader(self, target: int) -> None:
         """Transfer leadership; return when another server leads (thesis 3.10).
 
-        Local and forwarded writes are held meanwhile, because the next leader must first receive the whole log.
+        Local and forwarded writes are held meanwhile, because the next leader must first receive the whole log. Reads
+        continue.
         """
         self.require_running()
         if not self.is_leader:
@@ -323,15 +328,15 @@ class Driver:
         self._update_membership_view(core.Configuration(known.voters - me, known.learners - me, known.removed | me))
 
     def fail(self, error: Exception) -> None:
-        if self._failure is None:
-            self._failure = error
+        if self.failure is None:
+            self.failure = error
             log = logger.warning if isinstance(error, RemovedError) else logger.error
             log("the node stops", error=str(error), kind=type(error).__name__)
         self.stop()
 
     def stop(self) -> None:
         """Let `run` return."""
-        self.is_stopping = True
+        self.stopping.set()
         self._wakeup.set()
 
     async def run(self) -> None:
@@ -351,8 +356,8 @@ class Driver:
                 await asyncio.sleep(0)  # lets other ready tasks add their inputs to this round
                 self._wakeup.clear()
                 await self._process_inputs()
-            if self._failure is not None:
-                raise self._failure
+            if self.failure is not None:
+                raise self.failure
         except Exception as error:
             self.fail(error)
             raise
@@ -362,9 +367,9 @@ class Driver:
             self.applier.stop()
             self.pending_changes.abandon()
             self.disk.stop_waiting()
-            self.applier.refuse_clients(Reason.STOPPED, str(self._failure or ""))
+            self.applier.refuse_clients(Reason.STOPPED, str(self.failure or ""))
             self._notify()
-            await self._snapshotter.stop()
+            self._snapshotter.stop()
 
     async def _process_inputs(self) -> None:
         """Process one round of inputs, make the records durable, and execute the other outputs."""
@@ -504,9 +509,9 @@ class Driver:
 
     def _propose_client_requests(self) -> None:
         """Propose the next batch of writes and send the next ReadIndex request, if the leader is known."""
-        if self.state.leader_id is None or self._transferring:
+        if self.state.leader_id is None:
             return
-        if self._retry.take():
+        if not self._transferring and self._retry.take():
             self._propose_again()
         if not self._holds_writes:
             self._propose_next_batch()
@@ -568,6 +573,7 @@ class Driver:
         self.membership_view = self._view_of(configuration)
         self.transport.set_membership_view(self.membership_view)
         if self.state.id in self.membership_view.configuration.removed:
+            self.disk.record_removal()  # otherwise, removed servers could restart and form a quorum among themselves
             self.fail(RemovedError(REMOVED))
 
     def _notify(self) -> None:

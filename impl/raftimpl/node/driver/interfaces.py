@@ -28,8 +28,8 @@ class Disk(Protocol):
     divergence: ReplicaDivergence | None
     """Why a majority has outvoted this server's replica; None if it has not."""
 
-    dispute: ReplicaDispute | None
-    """A mismatch with another replica that no majority has decided, if any."""
+    disputes: tuple[ReplicaDispute, ...]
+    """The mismatches with other replicas that no majority has decided."""
 
     is_copy: bool
     """Whether the replica comes from a peer's snapshot that no majority has confirmed yet."""
@@ -63,11 +63,14 @@ class Disk(Protocol):
     def record_divergence(self, divergence: ReplicaDivergence | None) -> None:
         """Set `divergence`. It becomes durable in the background, before the records of the next `sync`."""
 
-    def record_dispute(self, dispute: ReplicaDispute | None) -> None:
-        """Set `dispute`. It becomes durable in the background, before the records of the next `sync`."""
+    def record_disputes(self, disputes: tuple[ReplicaDispute, ...]) -> None:
+        """Set `disputes`. They become durable in the background, before the records of the next `sync`."""
 
     def record_copy(self, is_copy: bool) -> None:
         """Set `is_copy`. It becomes durable in the background, before the records of the next `sync`."""
+
+    def record_removal(self) -> None:
+        """Record that this server was removed. The record becomes durable before the disk is closed."""
 
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         """Store the state machine after the entry at `index`, durably; return the snapshot's name. Raises DiskError.

@@ -67,7 +67,7 @@ class Snapshotter:
         self._retry_timeouts = 1
         # A start discards snapshots that the log does not use yet, so short runs might never compact it.
         usage = self._log_usage(replica, limits.catch_up_entries, limits.catch_up_bytes)
-        self._usage_at_start = 0.0 if disk.divergence or disk.dispute else usage  # 0 again after a compaction
+        self._usage_at_start = 0.0 if disk.divergence or disk.disputes else usage  # 0 again after a compaction
         self.error = ""
         """Why the last snapshot has failed; empty if it has not."""
 
@@ -201,11 +201,11 @@ class Snapshotter:
             (self._earlier_bytes + self._bytes) / (self._bytes_between_snapshots(replica) + extra_bytes),
         )
 
-    async def stop(self) -> None:
-        """Abandon a running snapshot at its next piece."""
+    def stop(self) -> None:
+        """Abandon a running snapshot at its next piece. Closing the disk waits for that."""
         self._is_stopping = True
         if self._task is not None:
-            await asyncio.gather(self._task, return_exceptions=True)
+            self._task.cancel()  # for a task that has failed already, this also silences asyncio's warning
 
 
 def state_from_disk(raft: Raft, server: int, disk: Disk) -> ServerState:

@@ -72,11 +72,10 @@ class Tally:
     def are_united(self, servers: Servers) -> bool:
         return not any(self.differing_from(server) & servers for server in servers)
 
-    def first_mismatch(self, server: int, others: Servers) -> Checksum | None:
-        """Return a server's earliest remaining checksum that differs from the checksum of one of the others."""
+    def first_mismatch(self, server: int, other: int) -> Checksum | None:
+        """Return a server's earliest remaining checksum that differs from another server's."""
         for checksum in sorted(self.checksums_of(server), key=lambda checksum: checksum.log_index):
-            values = self._values[checksum.log_index, checksum.kind]
-            if any(values[other] != checksum.value for other in others & values.keys()):
+            if self._values[checksum.log_index, checksum.kind].get(other, checksum.value) != checksum.value:
                 return checksum
         return None
 
@@ -95,10 +94,10 @@ class Tally:
                     return index, grouping.kind
         return None
 
-    def agreeing_since(self, server: int, index: int, kind: ChecksumKind) -> Iterator[Servers]:
-        """Yield each group of servers that has had the same checksum as this server, at or after an index."""
+    def agreeing_since(self, server: int, index: int) -> Iterator[Servers]:
+        """Yield each group of servers that has had the same state hash as this server, at or after an index."""
         for grouping, last_index in self._last_indexes.items():
-            if grouping.kind is kind and last_index >= index:
+            if grouping.kind is ChecksumKind.STATE and last_index >= index:
                 yield grouping.group_of(server)
 
     def agreeing_at(self, server: int, index: int, kind: ChecksumKind) -> Servers:

@@ -15,6 +15,7 @@
     diverged       only while a majority has outvoted the replica
     disputed       only while the replica differs from another one, and no majority has decided
     copied         only while the replica is an unconfirmed copy of a peer's
+    removed        only after the server has learned of its removal, until it begins a new cluster
 
 `identity` is written last; a directory without it was never fully created.
 
@@ -29,12 +30,12 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from concurrent.futures import Executor, Future
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
-from raftimpl.node.errors import DamageError, DiskError, StateMachineError
+from raftimpl.node.errors import DamageError, DiskError, RemovedError, StateMachineError
 from raftimpl.node.records import Member, ReplicaDispute, ReplicaDivergence
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.commit_file import CommitFile, encode_index
@@ -67,7 +68,8 @@ FORCING = "forcing"
 DIVERGED = "diverged"
 DISPUTED = "disputed"
 COPIED = "copied"
-MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, DISPUTED, COPIED)
+REMOVED = "removed"
+MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, DISPUTED, COPIED, REMOVED)
 NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, *MARKERS)
 
 LOST_AND_FOUND = "lost+found"
@@ -167,7 +169,7 @@ class DataDir:
         names = files.names(path)
         self.is_salvaged = SALVAGED in names
         self.is_copy = COPIED in names
-        self.dispute = files.read_json(path / DISPUTED, ReplicaDispute) if DISPUTED in names else None
+        self.disputes = read_disputes(files, path / DISPUTED) if DISPUTED in names else ()
         self.divergence = files.read_json(path / DIVERGED, ReplicaDivergence) if DIVERGED in names else None
         self.forced_from = files.read_json(path / FORCING, int) if FORCING in names else None
         """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
@@ -308,15 +310,19 @@ class DataDir:
         self.divergence = divergence
         self._syncing.submit(self._run_guarded, self._set_marker, DIVERGED, divergence)
 
-    def record_dispute(self, dispute: ReplicaDispute | None) -> None:
-        if dispute != self.dispute:
-            self.dispute = dispute
-            self._syncing.submit(self._run_guarded, self._set_marker, DISPUTED, dispute)
+    def record_disputes(self, disputes: tuple[ReplicaDispute, ...]) -> None:
+        if disputes != self.disputes:
+            self.disputes = disputes
+            self._syncing.submit(self._run_guarded, self._set_marker, DISPUTED, disputes or None)
 
     def record_copy(self, is_copy: bool) -> None:
         if is_copy != self.is_copy:
             self.is_copy = is_copy
             self._syncing.submit(self._run_guarded, self._set_marker, COPIED, is_copy or None)
+
+    def record_removal(self) -> None:
+        # Not guarded: this file is worth writing even if the log has failed.
+        self._syncing.submit(self._set_marker, REMOVED, True)
 
     def _set_marker(self, name: str, content: object | None) -> None:
         """Durably write one of the MARKERS, or remove it if `content` is None."""
@@ -340,6 +346,7 @@ class DataDir:
     def end_force(self) -> None:
         """Allow ordinary starts again. The new cluster must be durable, unless the attempt has changed nothing."""
         self._set_marker(SALVAGED, None)
+        self._set_marker(REMOVED, None)
         self._set_marker(FORCING, None)
 
     async def record_members(self, members: Members) -> None:
@@ -538,9 +545,23 @@ def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members 
     )
 
 
-def require_not_salvaged(path: Path, system: SystemCalls) -> None:
-    """Raise DiskError if the directory was salvaged and has not yet been used to force a new cluster."""
-    if SALVAGED in Files(system).names(path):
+def read_disputes(files: Files, path: Path) -> tuple[ReplicaDispute, ...]:
+    """Read the file `disputed`, in which earlier versions stored a single dispute. Raises DiskError."""
+    stored: Any = tuple[ReplicaDispute, ...] | ReplicaDispute
+    disputes = files.read_json(path, stored)
+    return disputes if isinstance(disputes, tuple) else (disputes,)
+
+
+def require_may_rejoin(path: Path, system: SystemCalls) -> None:
+    """Raise RemovedError or DiskError if the directory may only be used to force a new cluster."""
+    names = Files(system).names(path)
+    if REMOVED in names:
+        raise RemovedError(
+            f"the server of {path} was removed from its cluster, so it must not start again. To let it join again, add"
+            " it as a new member, with a new data directory. To begin a new cluster with its old data, start it once"
+            " with `force_new_cluster=True`"
+        )
+    if SALVAGED in names:
         raise DiskError(
             f"{path} is a salvaged copy, which may lack votes and entries, so it must not join its old cluster: start"
             " it once with `force_new_cluster=True`, then add the other servers as new members"

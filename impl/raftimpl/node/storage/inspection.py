@@ -42,6 +42,8 @@ class Inspection:
         self._names = files.names(path)
         self.is_salvaged = data_dir.SALVAGED in self._names
         self.is_diverged = data_dir.DIVERGED in self._names
+        self.is_disputed = data_dir.DISPUTED in self._names
+        self.is_removed = data_dir.REMOVED in self._names
         self.comparison_markers = [name for name in (data_dir.DIVERGED, data_dir.DISPUTED) if name in self._names]
         self.has_machine_files = data_dir.MACHINE in self._names
         if data_dir.UNFINISHED in self._names:

@@ -57,7 +57,7 @@ class IdleNode(Node):
         self.configuration = NodeConfiguration(members, False, Path(), (), driver.timing)
         self.driver = driver
         self._transport = driver.transport
-        self._readiness = Readiness(driver)
+        self.readiness = Readiness(driver)
 
 
 class Nodes:

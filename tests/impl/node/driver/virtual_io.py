@@ -32,7 +32,7 @@ class MemoryDisk:
     commit_index: int = 0
     snapshot_bytes: int = 0
     divergence: None = None
-    dispute: None = None
+    disputes: tuple[()] = ()
     is_copy: bool = False
     _snapshots: dict[bytes, bytes] = field(default_factory=dict)
     _synced_records: int = 0
@@ -67,8 +67,11 @@ class MemoryDisk:
     def record_commit(self, index: int) -> None:
         self.commit_index = index
 
-    def record_dispute(self, dispute: None) -> None:
-        self.dispute = dispute
+    def record_disputes(self, disputes: tuple[()]) -> None:
+        self.disputes = disputes
+
+    def record_removal(self) -> None:
+        pass
 
     def record_copy(self, is_copy: bool) -> None:
         self.is_copy = is_copy
