@@ -15,7 +15,7 @@ from raftimpl.node import Node
 from raftimpl.node.driver.applier import Applier
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.interfaces import Receiver
-from raftimpl.node.records import Member
+from raftimpl.node.records import Member, ReplicaDispute
 from raftimpl.node.replica import Replica, from_snapshot
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport.dialer import AppliedClusterId
@@ -310,6 +310,20 @@ class ForgetsInterruptedForce(DataDir):
         pass
 
 
+class TrustsCopies(DataDir):
+    """A state from the leader's snapshot counts as a second opinion, so a damaged leader outvotes a healthy node."""
+
+    def record_copy(self, is_copy: bool) -> None:
+        pass
+
+
+class KeepsQuietInDisputes(DataDir):
+    """A node reports a mismatch only once a majority has decided it, and writes backups until then."""
+
+    def record_disputes(self, disputes: tuple[ReplicaDispute, ...]) -> None:
+        pass
+
+
 class UncheckedDriver(Driver):
     """A server without its built-in checks, so that the checks of torture must find the bug."""
 
@@ -343,6 +357,8 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "mixes-clusters": MixesClusters,
     "resends-damaged-snapshot": ResendsDamagedSnapshot,
     "forgets-interrupted-force": ForgetsInterruptedForce,
+    "trusts-copies": TrustsCopies,
+    "keeps-quiet-in-disputes": KeepsQuietInDisputes,
 }
 """Mutants of the code around the core."""
 

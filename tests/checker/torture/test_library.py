@@ -7,11 +7,12 @@ import pytest
 
 from raftimpl.server.process import Build
 from raftproof.torture.checks import FailedCheckError
-from raftproof.torture.library.cluster import LedgerCluster, Setup
+from raftproof.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.torture.library.faults import back_up, delete
 from raftproof.torture.library.ledger import Observations
 from raftproof.torture.library.recoveries import OPERATIONS, RecoveryDrill, take_images
 from raftproof.torture.simulated.limits import LIMITS, FileSizes
+from raftproof.torture.simulated.nodes import NodeSetup
 from raftproof.torture.simulated.virtual_time import run
 
 
@@ -45,7 +46,7 @@ def failed_checks(scenario: Callable[[LedgerCluster], Awaitable[None]]) -> list[
     """Run a scenario on three nodes that have served requests."""
 
     async def main() -> list[str]:
-        cluster = LedgerCluster("test", 3, Setup(Build(), LIMITS, FileSizes(600), is_on_disk=True))
+        cluster = LedgerCluster("test", 3, NodeSetup(Build(), LIMITS, FileSizes(600), LEDGER_TIMING), is_on_disk=True)
         async with cluster.running():
             await cluster.require_recovery()
             await scenario(cluster)
@@ -72,7 +73,7 @@ def test_an_alarm_without_a_reason_in_the_faults_is_a_violation() -> None:
 
 def test_a_call_that_never_returns_is_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(cluster: LedgerCluster) -> None:
-        monkeypatch.setattr("raftproof.torture.library.cluster.PATIENCE_S", 2)
+        monkeypatch.setattr("raftproof.torture.simulated.nodes.PATIENCE_S", 2)
         cluster.spawn(cluster.active[0].call(lambda _: asyncio.Event().wait()))
         await cluster.require_recovery()
 

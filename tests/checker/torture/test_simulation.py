@@ -57,10 +57,12 @@ CAUGHT = {
     "pause-restarts-election-timer": (3, "progress"),
     "resends-damaged-snapshot": (3, "progress"),
     "forgets-interrupted-force": (3, "replicas"),
+    "trusts-copies": (3, "disputes"),
+    "keeps-quiet-in-disputes": (3, "disputes"),
 }
 """By mutant: the number of servers, and the check that finds it."""
 
-LIBRARY_CHECKS = {"progress", "replicas"}
+LIBRARY_CHECKS = {"progress", "replicas", "disputes"}
 """To save time, a mutant runs only in the part of a run that has its check."""
 
 RUNS = 60

@@ -2,5 +2,6 @@
 
 The nodes of a `cluster` replicate a `ledger`, in memory or as a disk machine. Start reading at `rounds.py`: it
 alternates random `faults` with checks that a majority makes progress. Afterwards, `recoveries` runs interrupted
-administrative operations on copies of the disks, and `damage` checks that damaged copies are recognized.
+administrative operations on copies of the disks, and `damage` checks that damaged copies are recognized. Finally,
+`disputes` damages the state of running nodes, and checks how they compare their replicas.
 """

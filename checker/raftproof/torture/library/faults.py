@@ -10,11 +10,12 @@ from raftimpl.node import DiskError, Node, StateMachineError
 from raftimpl.node.records import BatchWithIds
 from raftimpl.node.storage import data_dir
 from raftproof.torture.checks import FailedCheckError
-from raftproof.torture.library.cluster import LedgerBackup, LedgerCluster, LedgerHost, is_injected
+from raftproof.torture.library.cluster import LedgerBackup, LedgerCluster
 from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.simulated.disk import DATA_DIR
 from raftproof.torture.simulated.faults import BASIC_FAULT_KINDS
 from raftproof.torture.simulated.file_system import MemoryFileSystem
+from raftproof.torture.simulated.nodes import NodeHost
 from raftproof.torture.simulated.virtual_time import THREAD_START_S
 
 MAX_MACHINE_CALL_S = 0.5
@@ -34,7 +35,7 @@ async def slow_machine(cluster: LedgerCluster, fault: Fault) -> None:
 
 
 async def failing_machine(cluster: LedgerCluster, fault: Fault) -> None:
-    failing = cluster.active[fault.victim].failing
+    failing = cluster.failing[cluster.active[fault.victim]]
     failing.add(cluster.random.choice(("apply", "snapshot", "state_hash")))
     await asyncio.sleep(fault.seconds)
     failing.clear()
@@ -48,7 +49,7 @@ async def deleted_files(cluster: LedgerCluster, fault: Fault) -> None:
     cluster.start(host)
 
 
-def delete(host: LedgerHost, name: str) -> None:
+def delete(host: NodeHost, name: str) -> None:
     with suppress(FileNotFoundError):
         MemoryFileSystem(host.disk.root).remove(str(DATA_DIR / name))
 
@@ -88,7 +89,7 @@ async def concurrent_operators(cluster: LedgerCluster, fault: Fault) -> None:
         await asyncio.sleep(cluster.random.uniform(0, MAX_OPERATOR_DELAY_S))
 
 
-async def back_up(cluster: LedgerCluster, host: LedgerHost) -> None:
+async def back_up(cluster: LedgerCluster, host: NodeHost) -> None:
     length = cluster.observed.length
     path = f"/backup-{cluster.random.getrandbits(32)}"
 
@@ -97,7 +98,7 @@ async def back_up(cluster: LedgerCluster, host: LedgerHost) -> None:
         try:
             await node.backup(path)
         except (DiskError, StateMachineError) as error:
-            if not is_injected(host, error):
+            if not cluster.is_injected(host, error):
                 raise
         else:
             cluster.backups.append(LedgerBackup(system.content(path), length))
@@ -105,22 +106,22 @@ async def back_up(cluster: LedgerCluster, host: LedgerHost) -> None:
     await host.call(save)
 
 
-async def transfer_leadership(cluster: LedgerCluster, host: LedgerHost) -> None:
+async def transfer_leadership(cluster: LedgerCluster, host: NodeHost) -> None:
     await host.call(lambda node: node.transfer_leadership(cluster.random.choice(cluster.active).name))
 
 
-async def add_and_remove(cluster: LedgerCluster, host: LedgerHost) -> None:
+async def add_and_remove(cluster: LedgerCluster, host: NodeHost) -> None:
     """Add a learner that never starts, and remove it through any node."""
     url = f"http://learner{cluster.random.randrange(2)}:1"
     learner = await host.call(lambda node: node.add_member(url, learner=True))
     await cluster.random.choice(cluster.active).call(lambda node: node.remove_member(learner.id))
 
 
-async def restart(cluster: LedgerCluster, host: LedgerHost) -> None:
+async def restart(cluster: LedgerCluster, host: NodeHost) -> None:
     host.terminate()
 
 
-async def start_twice(cluster: LedgerCluster, host: LedgerHost) -> None:
+async def start_twice(cluster: LedgerCluster, host: NodeHost) -> None:
     """Start a second node on the data directory of a running one."""
 
     async def start(running: Node[Any]) -> None:

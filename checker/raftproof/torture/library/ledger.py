@@ -18,7 +18,9 @@ WITHOUT_ID = "c"
 """The first letter of a command tells whether it is sent with a request id, which is the command itself."""
 
 DAMAGED = "garbage"
-"""What damage to the state leaves in place of a command."""
+"""The beginning of what damage to the state leaves in place of a command."""
+
+REVEALING_INTERVAL = 20
 
 PIECE_BYTES = 200
 
@@ -38,10 +40,20 @@ class BaseLedger:
         self._fail_if_asked("state_hash")
         yield from self._pieces()
 
-    def damage(self, random: Random) -> None:
-        """Change a random command, as a flipped bit would. No later result shows that."""
+    def compared_result(self, position: int) -> object:
+        """Let damage change only some results, as in a real machine: it can spread long before a result shows it."""
+        return position, self.damage if position % REVEALING_INTERVAL == 0 else ()
+
+    @property
+    def damage(self) -> tuple[str, ...]:
+        """The traces of all damage that this state has suffered, or has inherited through a snapshot."""
+        return tuple(command for command in self.store if DAMAGED in command)
+
+    def corrupt(self, random: Random) -> None:
+        """Change a random command, as a flipped bit would. No two calls cause the same damage."""
         position = random.randrange(len(self.store))
-        self.store = (*self.store[:position], DAMAGED, *self.store[position + 1 :])
+        garbage = f"{DAMAGED}{random.getrandbits(32)}"
+        self.store = (*self.store[:position], garbage, *self.store[position + 1 :])
 
     def _append(self, command: str) -> int:
         self._fail_if_asked("apply")

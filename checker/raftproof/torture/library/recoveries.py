@@ -1,4 +1,4 @@
-"""Test recovery from operator mistakes, damaged state, and administrative operations interrupted at random writes.
+"""Test recovery from operator mistakes, damaged files, and administrative operations interrupted at random writes.
 
 Most of these operations destroy a cluster. So the run takes images of its disks, and each operation starts a new
 cluster from a random image. The clients continue with what they knew when the image was taken.
@@ -16,13 +16,14 @@ from raftimpl.node.salvage import salvage
 from raftimpl.node.storage import data_dir
 from raftimpl.node.storage.inspection import inspected
 from raftproof.torture.checks import FailedCheckError, TortureViolation
-from raftproof.torture.library.cluster import LedgerCluster, LedgerHost, is_injected
+from raftproof.torture.library.cluster import LedgerCluster
 from raftproof.torture.library.damage import DirectoryDamager, entries_of
 from raftproof.torture.library.faults import delete
-from raftproof.torture.library.ledger import DAMAGED, Observations
+from raftproof.torture.library.ledger import Observations
 from raftproof.torture.simulated.disk import DATA_DIR, ProcessSystem, offline_system
 from raftproof.torture.simulated.faults import interrupt_write
 from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem
+from raftproof.torture.simulated.nodes import NodeHost
 
 IMAGE_INTERVAL_S = 0.25
 RECOVERIES = 3
@@ -58,10 +59,10 @@ async def take_images(cluster: LedgerCluster, images: list[LedgerImage]) -> None
         disks = [host.disk.root.after_power_loss(cluster.random) for host in cluster.active]
         observed = cluster.observed.copy()
         for position, host in enumerate(cluster.active):
-            if host.node and host.applied:
+            if host.node and (applied := len(host.node.driver.replica.machine.store)):
                 state = host.node.driver.state
                 uncommitted = state.log.last_index - state.commit_index
-                images.append(LedgerImage(now, disks, observed, position, host.applied, uncommitted))
+                images.append(LedgerImage(now, disks, observed, position, applied, uncommitted))
 
 
 async def check_recoveries(original: LedgerCluster, images: Sequence[LedgerImage]) -> None:
@@ -86,7 +87,8 @@ class RecoveryDrill:
     """
 
     def __init__(self, original: LedgerCluster, image: LedgerImage, older: LedgerImage) -> None:
-        self.cluster = cluster = LedgerCluster(str(original.random.random()), original.servers, original.setup)
+        seed = str(original.random.random())
+        self.cluster = cluster = LedgerCluster(seed, original.servers, original.setup, original.is_on_disk)
         cluster.observed = image.observed.copy()
         cluster.counts = original.counts
         for host, disk in zip(cluster.active, image.disks, strict=True):
@@ -238,53 +240,9 @@ class RecoveryDrill:
         if await cluster.write(host) or await cluster.read(host):
             raise FailedCheckError("recoveries", "the cluster accepts a node that has lost votes and entries")
 
-    async def damage_state(self) -> None:
-        """Change a command in the ledger of a running node, which must notice that, and refuse requests."""
-        cluster = self.cluster
-        host = self.host
-        if not self._others:
-            return
-        await cluster.require_recovery()
-        nodes = [each.node for each in cluster.active if each.node]
-        await cluster.require_soon(  # until then, the node with that state cannot outvote another
-            lambda: not any(node.driver.disk.is_copy for node in nodes),
-            "damaged state",
-            "the state from a received snapshot is not confirmed",
-        )
-        node = nodes[self._image.position]
-        cluster.expects_alarms = True
-        node.driver.replica.machine.damage(self._random)
-        for _ in range(self._random.randrange(4)):
-            await cluster.write(self._random.choice(cluster.active))
-
-        def is_detected_or_gone() -> bool:
-            status = node.status()
-            is_detected = status.is_diverged if self._has_other_majority else bool(status.error)
-            return is_detected or DAMAGED not in node.driver.replica.machine.store  # a snapshot can replace the state
-
-        await cluster.require_soon(is_detected_or_gone, "damaged state", "the damage is not detected")
-        if self._has_other_majority:
-            await self._rebuild()
-        else:
-            host.is_supervised = False  # neither node can tell which copy is right, so both keep serving
-
-    async def _rebuild(self) -> None:
-        """Require that no client sees a damaged state, even after a restart. Then rebuild the state from the log."""
-        host = self.host
-        await self.cluster.read(host)
-        await self._serve_without_host()
-        host.kill()
-        await self._attempt(host)
-        await self.cluster.read(host)
-        host.kill()
-        delete(host, data_dir.MACHINE)
-        # If a snapshot contains the damage, only replacing the member helps.
-        snapshots = entries_of(host.disk.root, data_dir.SNAPSHOTS).values()
-        host.is_supervised = not any(DAMAGED.encode() in snapshot.content for snapshot in snapshots)
-
     # Their steps
 
-    async def _attempt(self, host: LedgerHost) -> BaseException | None:
+    async def _attempt(self, host: NodeHost) -> BaseException | None:
         """Start a process by hand, and wait until it serves or has ended. Return its error."""
         host.is_supervised = False
         host.start()
@@ -293,17 +251,17 @@ class RecoveryDrill:
         host.is_supervised = True
         return host.error
 
-    async def _interrupt(self, host: LedgerHost, until: Callable[[], bool]) -> None:
+    async def _interrupt(self, host: NodeHost, until: Callable[[], bool]) -> None:
         """Start an operation a few times, each with a crash or an error at a random write, unless it is done."""
         for _ in range(self._random.randint(1, MAX_INTERRUPTIONS)):
             if until():
                 return
             interrupt_write(self.cluster, host, among=WRITES_PER_OPERATION)
             error = await self._attempt(host)
-            if error and not is_injected(host, error):
+            if error and not self.cluster.is_injected(host, error):
                 raise FailedCheckError("recoveries", f"the operation fails: {error!r}")
 
-    async def _run_tool(self, host: LedgerHost, tool: Callable[[ProcessSystem], object]) -> None:
+    async def _run_tool(self, host: NodeHost, tool: Callable[[ProcessSystem], object]) -> None:
         """Fill a data directory with interruptions. Repeating the tool must complete the directory."""
 
         def is_filled() -> bool:
@@ -345,6 +303,5 @@ OPERATIONS = {
     "salvage": DrillKind(3, RecoveryDrill.salvage),
     "restore": DrillKind(2, RecoveryDrill.restore),
     "move": DrillKind(1, RecoveryDrill.move),
-    "damaged state": DrillKind(2, RecoveryDrill.damage_state),
     "reverted disk": DrillKind(1, RecoveryDrill.revert),
 }

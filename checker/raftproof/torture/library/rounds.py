@@ -10,14 +10,18 @@ from random import Random
 
 from raftimpl.logs import logger
 from raftimpl.server.process import Build
-from raftproof.torture.library.cluster import PATIENCE_S, LedgerCluster, Setup
+from raftproof.torture.library.cluster import LEDGER_TIMING, LedgerCluster
+from raftproof.torture.library.disputes import check_disputes
 from raftproof.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS
 from raftproof.torture.library.recoveries import LedgerImage, check_recoveries, take_images
 from raftproof.torture.nemesis import Fault, schedule
 from raftproof.torture.simulated.limits import draw_file_sizes, draw_limits
+from raftproof.torture.simulated.nodes import PATIENCE_S, NodeSetup
 
 ROUNDS = 4
 ROUND_S = 2.0
+
+REQUESTS_PER_S = 16
 
 SETTLING_S = 0.1
 """Time for the lasting faults to take effect before progress is checked."""
@@ -38,12 +42,12 @@ def draw_faults(seed: str, servers: int, count: int) -> tuple[Fault, ...]:
 
 
 async def run_library(seed: str, servers: int, build: Build, faults: Sequence[Fault]) -> LedgerCluster:
-    """Run the rounds, and then the checks on copies of the disks. Return the cluster, which has the violations."""
+    """Run the rounds, the recoveries and the disputes. Return the first cluster, which has all violations."""
     random = Random(f"{seed}/library")
     is_on_disk = random.random() < DISK_MACHINE_PROBABILITY
-    setup = Setup(build, draw_limits(random), draw_file_sizes(random), is_on_disk)
+    setup = NodeSetup(build, draw_limits(random), draw_file_sizes(random), LEDGER_TIMING)
     logger.info("limits", **setup.limits._asdict(), **setup.file_sizes._asdict(), is_on_disk=is_on_disk)
-    cluster = LedgerCluster(f"{seed}/library", servers, setup)
+    cluster = LedgerCluster(f"{seed}/library", servers, setup, is_on_disk)
     images: list[LedgerImage] = []
     async with cluster.running():
         cluster.end_faults()
@@ -53,6 +57,8 @@ async def run_library(seed: str, servers: int, build: Build, faults: Sequence[Fa
         await cluster.require_recovery()
     if images and not cluster.violations:
         await check_recoveries(cluster, images)
+    if servers > 1 and not cluster.violations:
+        await check_disputes(cluster)
     return cluster
 
 
@@ -66,16 +72,16 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         cluster.end_faults()
 
     for number in range(ROUNDS):
-        clients = cluster.spawn(cluster.send_requests(ROUND_S + MAX_LOADED_CHECK_S))
+        clients = cluster.spawn(cluster.send_requests(cluster.requests, REQUESTS_PER_S, ROUND_S + MAX_LOADED_CHECK_S))
         due = [fault._replace(at=fault.at % ROUND_S) for fault in faults if fault.at // ROUND_S == number]
-        active += [cluster.spawn(inject(cluster, fault)) for fault in due]
+        active += [cluster.spawn(cluster.inject(fault, FAULT_KINDS)) for fault in due]
         await asyncio.sleep(ROUND_S)
         end_faults()
 
         repair_irreplaceable_files(cluster)
         minority = draw_minority(cluster)
         lasting = draw_lasting_faults(cluster, minority)
-        active += [cluster.spawn(inject(cluster, fault)) for fault in lasting]
+        active += [cluster.spawn(cluster.inject(fault, FAULT_KINDS)) for fault in lasting]
         await asyncio.sleep(SETTLING_S)
         majority = [host for position, host in enumerate(cluster.active) if position not in minority]
         situation = " and ".join(f"{fault.kind} (s{fault.victim})" for fault in lasting)
@@ -116,12 +122,3 @@ def draw_lasting_faults(cluster: LedgerCluster, minority: Sequence[int]) -> list
 
     severe = [draw(MINORITY_FAULTS, victim) for victim in minority]
     return [*severe, draw(TOLERATED_FAULTS, random.randrange(cluster.servers))]
-
-
-async def inject(cluster: LedgerCluster, fault: Fault) -> None:
-    await asyncio.sleep(fault.at)
-    fault = fault.aimed(cluster.leader, cluster.servers)
-    logger.warning(
-        f"fault: {fault.kind}", victim=f"s{fault.victim}", other=f"s{fault.other}", amount=f"{fault.amount:.2f}"
-    )
-    await FAULT_KINDS[fault.kind].inject(cluster, fault)
