@@ -13,7 +13,6 @@ from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import JointChange
 from raftimpl.logs import logger
 from raftimpl.net.listener import Listener
-from raftimpl.net.threads import to_thread
 from raftimpl.net.tls import TlsFiles
 from raftimpl.node import bootstrap, membership
 from raftimpl.node.backups import back_up
@@ -21,14 +20,13 @@ from raftimpl.node.changes import MemberChanges, valid_urls
 from raftimpl.node.configuration import NodeConfiguration
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.recorder import StepRecorder
+from raftimpl.node.driver.shutdown import shut_down
 from raftimpl.node.errors import (
     ConfigurationError,
-    DiskError,
     OutcomeUnknownError,
     Reason,
     RequestFailedError,
     RequestRefusedError,
-    StopTimeoutError,
 )
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import result_of_read
@@ -231,34 +229,11 @@ class Node(Generic[Machine]):
         try:
             await self.driver.stopping.wait()
         finally:
-            await self._shut_down(files)
+            tasks = [self._rounds, *self._background]
+            await shut_down(self.driver, tasks, self._transport.close, files, self._system, self.configuration.data_dir)
         if self.driver.failure:
             raise self.driver.failure
         logger.info("the node stops, as requested")
-
-    async def _shut_down(self, files: ExitStack) -> None:
-        """Finish the last round, and release the port and the files. A hanging disk delays this only for a while."""
-        driver = self.driver
-        now = asyncio.get_running_loop().time
-        timeout_s = driver.timing.request_timeout
-        deadline = now() + timeout_s
-        driver.stop()
-        try:
-            await asyncio.wait([self._rounds], timeout=timeout_s)
-        finally:
-            for task in (self._rounds, *self._background):
-                task.cancel()
-            await asyncio.gather(self._rounds, self._transport.close(), return_exceptions=True)
-            closed = close_in_thread(files, self._system)
-        try:
-            await asyncio.wait_for(asyncio.shield(closed), max(deadline - now(), driver.timing.heartbeat_interval))
-        except TimeoutError:
-            driver.fail(
-                StopTimeoutError(
-                    f"the node has stopped, but its disk or its state machine has not responded for {timeout_s:g} s:"
-                    f" {self.configuration.data_dir} stays locked until it responds, or until this process exits"
-                )
-            )
 
     async def _resign_when_unfit(self) -> None:
         """Transfer leadership whenever this node's state machine has diverged or is blocking the cluster's writes."""
@@ -311,7 +286,8 @@ class Node(Generic[Machine]):
         If `transfer` is true, a leader first transfers leadership, so that clients need not wait for an election.
 
         If the disk or a `DiskMachine` hangs, the call raises StopTimeoutError after `Timing.request_timeout`. The node
-        then no longer serves and its port is free, but the data directory stays locked until the disk responds.
+        then no longer serves and its port is free, but the data directory stays locked until the disk responds. Only
+        the machine's `close` may take any time.
         """
         self.driver.require_own_loop()
         try:
@@ -621,14 +597,3 @@ class Node(Generic[Machine]):
             return membership.joint_change(view, dict(zip(add, reads_s, strict=True)), remove, timeout_s)
 
         await self._changes.commit(decide)
-
-
-def close_in_thread(files: ExitStack, system: SystemCalls) -> asyncio.Future[None]:
-    """Close a node's files without blocking the event loop, because closing waits for all their pending calls."""
-    try:
-        thread = system.threads(1, "close")
-    except DiskError:  # the process cannot start another thread
-        return asyncio.ensure_future(to_thread(files.close))
-    closed = thread.submit(files.close)
-    thread.shutdown(wait=False)
-    return asyncio.wrap_future(closed)

@@ -72,11 +72,13 @@ class MachineThread:
     Attributes:
         applied: The index of the last command that the machine has applied.
         streamed: A future that is pending while a snapshot or a state hash is being read.
+        is_closing: Whether the machine's `close` is running.
     """
 
     def __init__(self, new_machine: Callable[[Path], DiskMachine], directory: Path, thread: Executor) -> None:
         self.directory = directory
         self.applied = 0
+        self.is_closing = False
         self.streamed: Future[None] = Future()
         self.streamed.set_result(None)
         self._thread = thread
@@ -148,7 +150,11 @@ class MachineThread:
 
     def _close(self) -> None:
         self.end_stream()
-        self._guarded("close", self.machine.close)
+        self.is_closing = True
+        try:
+            self._guarded("close", self.machine.close)
+        finally:
+            self.is_closing = False
 
     def _guarded(self, doing: str, work: Callable[..., T], *arguments: object) -> T:
         try:

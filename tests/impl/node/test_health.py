@@ -5,6 +5,7 @@ import socket
 import sys
 import threading
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import pytest
@@ -12,7 +13,8 @@ from structlog.testing import capture_logs
 
 from raftimpl.node import DiskError, OutcomeUnknownError, StopTimeoutError, Timing
 from raftimpl.node.driver.pending_requests import ProposedBatch
-from tests.impl.node.simulated import Host, Hosts, Items, on_hosts
+from raftimpl.node.driver.shutdown import wait_closed
+from tests.impl.node.simulated import Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import TIMING, Cluster, with_cluster
 from tests.impl.node.test_snapshots import block_machine
 from tests.impl.server.machines import until
@@ -94,6 +96,36 @@ async def test_stop_returns_while_the_disk_hangs(hosts: Hosts, hanging: str) -> 
     assert b.error is None, "the host checks that the node has closed its files"
     await b.restart()
     assert (await b.items())[0] == "x"
+
+
+@on_hosts
+async def test_stop_waits_for_a_machine_that_flushes_when_it_closes(hosts: Hosts) -> None:
+    (a,) = await hosts.begin(partial(StoredItems, []))
+    driver = a.node.driver
+    closed = asyncio.get_running_loop().create_future()
+    driver.replica.on_disk.thread.is_closing = True  # a simulated thread cannot block
+    asyncio.get_running_loop().call_later(10 * Timing().request_timeout, closed.set_result, None)
+    await wait_closed(closed, driver, a.node.configuration.data_dir, deadline=0)
+    assert closed.done()
+    assert driver.failure is None
+
+
+@on_hosts
+async def test_a_node_records_its_removal_on_a_full_disk(hosts: Hosts) -> None:
+    a, b = await hosts.begin(Items, Items)
+    await a.write(1)
+    b.kill()
+    await a.restart(force_new_cluster=True)
+    await a.write(2)
+    a.process.pause()
+    await b.restart()
+    await asyncio.sleep(0.3)
+    b.disk.is_full = True
+    a.process.resume()
+    await until(lambda: not b.process)
+    b.disk.heal()
+    await b.restart()
+    assert "must not start again" in str(b.error)
 
 
 @with_cluster("a")

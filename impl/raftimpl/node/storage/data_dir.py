@@ -35,6 +35,7 @@ from typing import Any, TypeVar
 from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
+from raftimpl.logs import logger
 from raftimpl.node.errors import DamageError, DiskError, RemovedError, StateMachineError
 from raftimpl.node.records import Member, ReplicaDispute, ReplicaDivergence
 from raftimpl.node.storage import wal
@@ -322,7 +323,14 @@ class DataDir:
 
     def record_removal(self) -> None:
         # Not guarded: this file is worth writing even if the log has failed.
-        self._syncing.submit(self._set_marker, REMOVED, True)
+        self._syncing.submit(self._mark_removed)
+
+    def _mark_removed(self) -> None:
+        try:
+            self._files.create(self.path / REMOVED).close()  # an empty file fits on a full disk
+            self._files.sync_directory(self.path)
+        except DiskError as error:
+            logger.error("this server could not record its removal, and must not be started again", error=str(error))
 
     def _set_marker(self, name: str, content: object | None) -> None:
         """Durably write one of the MARKERS, or remove it if `content` is None."""
