@@ -187,6 +187,19 @@ def test_small_writes_pass_while_a_learner_receives_large_ones(value_bytes: int,
 
 
 @on_machines
+async def test_a_few_large_writes_pass_while_a_learner_receives_many_small_ones(cluster: Machines) -> None:
+    cluster.limits = LIMITS._replace(append_entries=8, catch_up_entries=1_000)
+    await cluster.bootstrap(1)
+    for _ in range(400):
+        await cluster[0].call(lambda api: api.write(Put(b"key", b"")))
+    cluster.network.distance_s = 0.05
+    growing = asyncio.create_task(cluster.grow("s1"))
+    while not growing.done():
+        await asyncio.wait_for(cluster[0].call(lambda api: api.write(Put(b"key", bytes(10_000)))), 0.3)
+        await asyncio.sleep(0.1)
+
+
+@on_machines
 async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(catch_up_entries=10_000)
     await cluster.bootstrap(1)

@@ -68,9 +68,10 @@ class BatchRetry:
 class CatchUpThrottle:
     """Slows a leader's writes while a future voter falls behind: under steady writes, it would never catch up.
 
-    In each election timeout, the leader may append `WRITE_SHARE` of the bytes that the learner received in the previous
-    one. The budget counts bytes rather than entries, so that small writes pass while the learner receives large ones.
-    At least one round per election timeout remains for the clients, however large their writes are.
+    In each election timeout, the leader may append `WRITE_SHARE` of what the learner received in the previous one. It
+    cannot know whether bytes or round trips limit the learner, so it holds writes only if they exceed that share both
+    in bytes and in entries. Small writes then pass while the learner receives large ones, and a few large writes while
+    it receives many small ones. At least one round per election timeout remains for the clients.
 
     Attributes:
         holds_writes: Whether the budget is used up for now.
@@ -81,26 +82,28 @@ class CatchUpThrottle:
         self._timing = timing
         self._sample = state  # at least an election timeout old when the next state is compared with it
         self._sampled_at = loop.time()
-        self._budget_bytes: float | None = None  # until the next sample; None while no learner lags
+        self._received: tuple[int, int] | None = None  # bytes and entries before `_sample`; None if no learner lags
         self._used_bytes = 0
         self._counted_index = 0  # the last entry in `_used_bytes`
         self.holds_writes = False
 
     def on_round(self, log: Log) -> None:
         """Charge the entries that a round has appended to the budget."""
-        if self._budget_bytes is None:
+        if self._received is None:
             return
         self._used_bytes += bytes_of(log, range(self._counted_index + 1, log.last_index + 1))
         self._counted_index = log.last_index
         # The budget is released tick by tick, so that no write waits for most of an election timeout.
         elapsed_s = self._loop.time() - self._sampled_at + self._timing.heartbeat_interval
-        self.holds_writes = self._used_bytes >= self._budget_bytes * elapsed_s / self._timing.election_timeout
+        share = WRITE_SHARE * elapsed_s / self._timing.election_timeout
+        received_bytes, received_entries = self._received
+        used_entries = log.last_index - self._sample.log.last_index
+        self.holds_writes = self._used_bytes >= share * received_bytes and used_entries >= share * received_entries
 
     def on_tick(self, view: MembershipView, state: ServerState) -> None:
         if self._loop.time() - self._sampled_at >= self._timing.election_timeout:
             progress = lagging_learner_progress(view, self._sample, state)
-            received_bytes = [bytes_of(state.log, indexes) for indexes in progress]
-            self._budget_bytes = WRITE_SHARE * min(received_bytes) if received_bytes else None
+            self._received = min(((bytes_of(state.log, indexes), len(indexes)) for indexes in progress), default=None)
             self._used_bytes = 0
             self._counted_index = state.log.last_index
             self._sample = state
