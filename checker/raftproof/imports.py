@@ -64,7 +64,7 @@ def importing_module() -> Mapping[str, Any]:
     """Return the global variables of the module whose import is being resolved."""
     for frame, _ in walk_stack(sys._getframe()):
         package = str(frame.f_globals.get("__name__")).partition(".")[0]
-        if frame.f_globals is not globals() and package != "importlib":
+        if frame.f_globals is not globals() and package not in ("importlib", "pkgutil"):  # they import for others
             return frame.f_globals
     return {}
 

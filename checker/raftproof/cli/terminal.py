@@ -21,10 +21,9 @@ class EscapingStream:
 
     def __init__(self, stream: TextIO) -> None:
         self.unescaped = stream
+        self.buffer = EscapingBuffer(self)
 
     def __getattr__(self, name: str) -> Any:
-        if name == "buffer":  # typer.echo would write to the buffer directly
-            raise AttributeError(name)
         return getattr(self.unescaped, name)
 
     def write(self, text: str) -> int:
@@ -33,6 +32,21 @@ class EscapingStream:
 
     def writelines(self, lines: Iterable[str]) -> None:
         self.write("".join(lines))
+
+
+class EscapingBuffer(io.RawIOBase):
+    """The binary side of an `EscapingStream`, to which typer and a user's model may write directly."""
+
+    def __init__(self, text: EscapingStream) -> None:
+        self._text = text
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, data: Any) -> int:
+        self._text.write(str(data, "utf-8", "replace"))
+        self._text.flush()
+        return len(data)
 
 
 @contextmanager

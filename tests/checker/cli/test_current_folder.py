@@ -98,6 +98,13 @@ def test_only_a_model_can_import_its_neighbours(write_module: WriteModule) -> No
     assert find_spec("stranger") is None
 
 
+def test_a_model_can_import_its_neighbours_by_name(write_module: WriteModule) -> None:
+    imports = "import pkgutil\npkgutil.resolve_name('neighbour')\n"
+    write_module("model", imports + (ROOT / "examples" / "peterson.py").read_text())
+    write_module("neighbour", "")
+    load_model("model.py")
+
+
 def test_rules_in_a_package_can_import_modules_beside_the_package(write_module: WriteModule, tmp_path: Path) -> None:
     (tmp_path / "package_of_rules").mkdir()
     write_module("package_of_rules/rules", RULES)
