@@ -204,6 +204,9 @@ def canonical_scalar(value: int | float | Decimal | Fraction | date | UUID) -> o
     match value:
         case int():
             return int(value)
+        case datetime() if value.replace(fold=0).utcoffset() != value.replace(fold=1).utcoffset():
+            # Two such times are equal if their wall clocks are, although they may be an hour apart.
+            raise IncomparableError("a result contains a local time that a change of the clocks repeats or skips")
         case datetime():
             return value.isoformat(" ") if value.utcoffset() is None else value.astimezone(UTC).isoformat()
         case date():

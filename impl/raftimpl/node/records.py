@@ -141,6 +141,8 @@ class ReplicaDispute(msgspec.Struct, frozen=True):
         description: The message for the operator.
         is_final: Whether a snapshot that may be an opponent's has replaced this server's copy. Removing the opponents
             then no longer ends the dispute, because their state lives on here.
+        is_inherited: Whether this is the dispute of a peer whose state this server has copied. `checksum` is then that
+            peer's, and no evidence about this server.
     """
 
     checksum: Checksum
@@ -148,6 +150,7 @@ class ReplicaDispute(msgspec.Struct, frozen=True):
     opponents: frozenset[int]
     description: str
     is_final: bool = False
+    is_inherited: bool = False
 
 
 class ReplicaReport(msgspec.Struct, frozen=True, tag=True):

@@ -10,6 +10,7 @@ from fractions import Fraction
 from http import HTTPMethod, HTTPStatus
 from typing import Any
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import msgspec
 import numpy
@@ -111,6 +112,7 @@ def test_equal_results(one: object, other: object) -> None:
         *(deque([1]), {1: 2}.keys(), Counter(a=0), memoryview(b"a"), UserString("a"), object()),
         *(Caseless("A"), {Caseless("A"): 1}, Account(1, 0.5), Version("v1")),
         *(bytes(2 << 20), Decimal("1e999999999"), CYCLE),
+        datetime(2025, 10, 26, 2, 30, tzinfo=ZoneInfo("Europe/Berlin")),  # the clocks repeat this hour
     ],
     ids=lambda value: type(value).__name__,
 )

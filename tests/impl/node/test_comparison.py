@@ -217,6 +217,46 @@ async def test_a_replacement_decides_a_dispute_after_the_log_is_compacted(hosts:
     await a.process.call(a.node.backup("/backup"))
 
 
+@pytest.mark.parametrize("machine", [Hashed, Summing])
+@on_hosts
+async def test_a_copy_of_a_disputed_state_stays_disputed_without_its_source(hosts: Hosts, machine: Any) -> None:
+    a, b, c = await hosts.begin(machine, machine, machine)
+    c.kill()
+    await asyncio.sleep(3)
+    await a.write(*range(50))
+    a.node.machine.items[0] = 9000
+    await a.write(*range(50), "sum")
+    await asyncio.sleep(15)
+    b.kill()
+    await c.restart()
+    await asyncio.sleep(5)
+    assert (await c.items())[0] == 9000
+    a.kill()
+    await c.restart(force_new_cluster=True)
+    assert "no majority has decided" in str(c.error)
+    await c.restart(force_new_cluster=False)
+    assert c.status.is_disputed
+
+
+class Buggy(Hashed):
+    def apply(self, item: Any) -> None:
+        super().apply(9000 if item == "x" else item)
+
+
+@on_hosts
+async def test_one_change_removes_wrong_and_dead_members_without_outvoting_the_trusted_one(hosts: Hosts) -> None:
+    a, _, c, d, e = await hosts.begin(Buggy, Buggy, Hashed, Hashed, Hashed)
+    d.kill()
+    e.kill()
+    await asyncio.sleep(3)
+    await a.write("x")
+    await asyncio.wait_for(until(lambda: disputed(hosts) == "abc"), 15)
+    await hosts.lead(c)
+    await c.process.call(c.node.change_voters(remove=["a", "b", "d", "e"]))
+    await asyncio.sleep(5)
+    assert (c.status.error, await c.items()) == (None, ["x"])
+
+
 @on_hosts
 async def test_a_restart_that_rebuilds_the_state_ends_a_dispute(hosts: Hosts) -> None:
     a, b = await hosts.begin(Hashed, Hashed)

@@ -18,7 +18,7 @@ docs/design/server.md explains the reasons for these rules.
 
 import asyncio
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -86,6 +86,7 @@ class ReplicaComparison:
         self._tally = Tally()
         self._replica = applier.replica  # the one whose checksums are in the tally
         self._restores = 0
+        self._copied_from: int | None = None  # the sender of the last snapshot since this server started
         self._configuration = Configuration(frozenset())
         self._reports: dict[int, ReplicaReport] = {}  # the latest one of each peer
         self._informed: set[int] = set()  # the peers that have received all earlier checksums of this server
@@ -105,7 +106,7 @@ class ReplicaComparison:
         for dispute in disputes:
             index = dispute.checksum.log_index
             is_recomputed = index > replica.applied_index or any(new.log_index == index for new in replica.checksums)
-            if not (is_recomputed or replica.offers_hash or dispute.is_final):
+            if not (is_recomputed or replica.offers_hash or dispute.is_final or dispute.is_inherited):
                 replica.checksums.append(dispute.checksum)
 
     def next_point(self) -> bytes | None:
@@ -139,8 +140,11 @@ class ReplicaComparison:
     def on_snapshot_from(self, leader: int | None) -> None:
         """Record that a leader's snapshot replaces this server's copy, which may have been the last correct one."""
         self._disk.record_copy(True)
+        self._copied_from = leader
         disputes = []
         for dispute in self._disk.disputes:
+            if dispute.is_inherited:  # it was about the copy that is now replaced
+                continue
             if dispute.is_final or leader in self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind):
                 disputes.append(dispute)
             else:
@@ -218,7 +222,7 @@ class ReplicaComparison:
     def _own_disputes(self, differing: Servers, view: MembershipView) -> tuple[ReplicaDispute, ...]:
         """Return this server's undecided mismatches. They must outlast restarts, which forget checksums."""
         disputes = list(self._disk.disputes)
-        known = Servers().union(*(dispute.opponents for dispute in disputes))
+        known = Servers().union(*(dispute.opponents for dispute in disputes if not dispute.is_inherited))
         for peer in sorted(differing - known - self.diverged_peers):
             if checksum := self._tally.first_mismatch(self._me, peer):
                 difference = f"this node's copy differs from {names_of({peer}, view)}"
@@ -226,9 +230,28 @@ class ReplicaComparison:
                 disputes.append(
                     ReplicaDispute(checksum, self._replica.comparison_version, Servers({peer}), description)
                 )
-        return tuple(
-            dispute for dispute in disputes if self._is_open(dispute, self._reconciled_since(dispute.checksum))
-        )
+        for inherited in self._inherited_disputes(view) if self._disk.is_copy else ():
+            if not any(
+                (each.opponents, each.is_final) == (inherited.opponents, inherited.is_final) for each in disputes
+            ):
+                disputes.append(inherited)
+        return tuple(dispute for dispute in disputes if self._is_open(dispute, self._reconciled_in(dispute)))
+
+    def _inherited_disputes(self, view: MembershipView) -> Iterator[ReplicaDispute]:
+        """Yield the disputes of the peers whose state this server's copy may be.
+
+        Reporting them is not enough, because the doubt must outlast that peer's removal and this server's restarts.
+        """
+        for peer, report in self._reports.items():
+            for dispute in report.disputes:
+                index = dispute.checksum.log_index
+                agreeing = self._tally.agreeing_at(self._me, index, dispute.checksum.kind)
+                is_unknown = not agreeing and index <= self._replica.applied_index
+                may_share_state = peer in agreeing or (is_unknown and peer == self._copied_from)
+                is_comparable = dispute.is_final or dispute.version == self._replica.comparison_version
+                if may_share_state and is_comparable and self._me not in dispute.opponents:
+                    description = f"this node may have copied the disputed state of {names_of({peer}, view)}"
+                    yield replace(dispute, description=f"{description}; {DISPUTE_GUIDE}", is_inherited=True)
 
     def _disputes_of_peers(self, view: MembershipView) -> dict[Servers, str]:
         """Return the parties and a description of each dispute that a peer reports.
@@ -253,8 +276,11 @@ class ReplicaComparison:
         agreeing = self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind)
         return bool(opponents or dispute.is_final) and not self._is_decisive(agreeing & self._witnesses)
 
-    def _reconciled_since(self, checksum: Checksum) -> Servers:
+    def _reconciled_in(self, dispute: ReplicaDispute) -> Servers:
         """Return the servers that agree with this one again, unless a snapshot may have made them agree."""
+        checksum = dispute.checksum
+        if dispute.is_inherited:  # an opponent whose state was replaced reports that itself
+            return self._agreeing_since(checksum.log_index, checksum.kind)
         recomputed = self._tally.agreeing_at(self._me, checksum.log_index, checksum.kind)
         independent = self._witnesses if self._me in self._witnesses else Servers()
         return self._agreeing_since(checksum.log_index, checksum.kind) & (recomputed | independent)
