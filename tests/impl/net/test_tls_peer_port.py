@@ -182,11 +182,12 @@ def test_library_nodes_keep_writing_through_a_renewal_and_lose_a_node_that_is_no
             await cluster["c"].propose(Add(1))
             for name in "ab":
                 install(certificates["valid"], tmp_path / f"{name}-tls")
-            a, b = (cluster[name].driver.transport for name in "ab")
+            a, b, c = (cluster[name].driver.transport for name in "abc")
             while min(a._dialer.expires_at.get(1, 0), b._dialer.expires_at.get(0, 0)) < SOON + DAY_S:
                 await cluster["a"].propose(Add(1))
             date.now = SOON
-            await until(lambda: not (a.is_connected(2) or b.is_connected(2)))
+            # The date has jumped, so the timers of the connections in both directions expire at different moments.
+            await until(lambda: not (a.is_connected(2) or b.is_connected(2) or c.is_connected(0) or c.is_connected(1)))
             value = await cluster["b"].propose(Add(1))
             assert cluster["c"].machine.value < value
             install(certificates["valid"], tmp_path / "c-tls")
