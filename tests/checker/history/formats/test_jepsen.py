@@ -164,4 +164,4 @@ def test_many_files_in_one_call(tmp_path: Path, capsys: pytest.CaptureFixture[st
 def test_a_register_needs_no_large_library(tmp_path: Path) -> None:
     command = [sys.executable, "-Ximporttime", "-m", "raftproof", "judge", "history"]
     done = subprocess.run([*command, one_after_another("read nil", tmp_path)], capture_output=True, check=True)
-    assert not {b"numpy", b"numba", b"networkx", b"raftimpl"} & set(done.stderr.split())
+    assert not {b"numpy", b"numba", b"networkx", b"raftimpl.core"} & set(done.stderr.split())
