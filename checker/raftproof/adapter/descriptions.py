@@ -105,6 +105,8 @@ def outputs_of(step: TraceStep) -> Iterator[str]:
         yield f"applies entries up to {step.applied.keep + len(step.applied.entries)}"
     for answer in step.answers:
         yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
+    if step.refused:
+        yield f"refuses {listed([f'the {name}' if name in ('change', 'transfer') else name for name in step.refused])}"
     if step.sends:
         yield f"sends {listed(list(dict.fromkeys(type(message).__name__ for message in step.sends)))}"
     if step.pending:

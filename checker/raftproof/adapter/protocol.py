@@ -205,6 +205,8 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
     can: tuple[Capability, ...] = ()
+    promises: tuple[str, ...] = ()
+    """The names of the optional duties that the library fulfils with the options of this run."""
     options: DeclaredOptions = {}
     clock: DeclaredClock | None = None
     kit: str | None = None

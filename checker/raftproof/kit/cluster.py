@@ -188,6 +188,7 @@ class ObservedServer:
             "log": change_of(log, self._log),
             "applied": change_of(applied, self._applied),
             "answers": host.answers,
+            "refused": host.refused,
             "read": request.get("read"),
             "disk": self._has_pending_writes and self._disk_change(),
             "pending": self._has_pending_writes and len(host.writes),
@@ -290,7 +291,11 @@ class Cluster:
         can = [*server.can, *(name for name in OPTIONAL if hasattr(server, name))]
         if request.get("pending_writes") and not hasattr(server, "store"):
             return {"unsupported": "no pending writes"}
-        declared = {"options": dict(server.declared_options), "clock": dict(server.declared_clock)}
+        declared = {
+            "promises": list(server.promises()),
+            "options": dict(server.declared_options),
+            "clock": dict(server.declared_clock),
+        }
         return {
             "peer": self.name,
             "kit": f"python {__version__}",

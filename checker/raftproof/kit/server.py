@@ -55,6 +55,7 @@ class Host:
         self.hears_leader: bool = request.get("hears_leader", False)
         self.sent: list[Sent] = []
         self.answers: list[Json] = []
+        self.refused: list[str] = []
         self.has_lost_write = False
         self._effects_left: float = request.get("crash_after", math.inf)
 
@@ -90,6 +91,15 @@ class Host:
         """
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
+
+    def refuse(self, request: str) -> None:
+        """Report that the library has refused a client's request, now or after it had accepted the request at first.
+
+        Args:
+            request: The name of a read, the value of a write, "change" for a membership change, or "transfer".
+        """
+        if self._effects_left >= 0:
+            self.refused.append(request)
 
 
 class Server(ABC):
@@ -206,6 +216,13 @@ class Server(ABC):
     @abstractmethod
     def receive(self, sender: str, message: Any) -> None:
         """Deliver a message."""
+
+    def promises(self) -> Sequence[str]:
+        """Return the names of the optional duties that the library fulfils, such as "forward-writes".
+
+        The answer may depend on the settings of the run in `self.host`. docs/reference/duties.md lists the names.
+        """
+        return ()
 
     def tick(self) -> bool:
         """Run one iteration of the library's event loop, and return whether the library did any work.

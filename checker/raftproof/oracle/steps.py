@@ -286,7 +286,8 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     `message`) or "other". `log` is necessary if the log has changed.
 
     Optional: `applied` is the change of the state machine, which counts as the list of all entries that it has got. It
-    is empty before each start. `answers` are the reads that the step answers.
+    is empty before each start. `answers` are the reads that the step answers. `refused` names the requests of clients
+    that the step refuses: a read by its name, a write by its value, and the others as "change" or "transfer".
 
     With pending writes, `state` and `log` are those in memory. `disk` is necessary if the disk has changed, and
     `pending` is the number of writes whose end the server has not learned. There are three more events: "sync" (a write
@@ -302,6 +303,7 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     applied: LogChange | None = None
     read: str | None = None
     answers: tuple[ReadAnswer, ...] = ()
+    refused: tuple[str, ...] = ()
     disk: TraceDisk | None = None
     pending: Number = 0
 
