@@ -48,6 +48,18 @@ def test_a_correct_run_is_accepted(tmp_path: Path) -> None:
     assert verdict(tmp_path, steps) == "accept"
 
 
+def test_steps_that_only_refuse_requests_are_accepted(tmp_path: Path) -> None:
+    steps = recorded()
+    for server in "13":
+        unchanged = {"server": server, "state": next(step["state"] for step in steps[::-1] if step["server"] == server)}
+        steps += [
+            {**unchanged, "event": "propose", "refused": ["c"]},
+            {**unchanged, "event": "read", "read": "r2", "refused": ["r2"]},
+            {**unchanged, "event": "other", "refused": ["change", "transfer"]},
+        ]
+    assert verdict(tmp_path, steps) == "accept"
+
+
 def test_the_entries_of_a_snapshot_need_not_be_listed(tmp_path: Path) -> None:
     steps = recorded()
     restoring = [step for step in steps if step["server"] == "3" and step.get("applied", {}).get("keep") == 0]
