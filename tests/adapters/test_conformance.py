@@ -140,6 +140,19 @@ def test_the_setup_reaches_the_library(probe: Probe, fields: dict[str, Any], see
     assert result["steps"][0]["log"]["entries"][0]["data"] == seen
 
 
+def test_promises_depend_on_the_settings_of_each_run(probe: Probe) -> None:
+    assert probe.begin(options={"offset": 0}).promises == ("forward-writes",)
+    assert probe.begin(pre_vote=True).promises == ("append-or-refuse-writes",)
+    assert probe.begin(pre_vote=True, options={"offset": 0}).promises == ("append-or-refuse-writes", "forward-writes")
+
+
+def test_empty_lists_of_promises_and_refusals_are_omitted(probe: Probe) -> None:
+    """An older raftproof rejects fields that it does not know."""
+    response = probe.ask({"do": "begin", "servers": ["1", "2"], "seed": 1})
+    assert "promises" not in response
+    assert not [step for step in response["steps"] if "refused" in step]
+
+
 @covers("timeout", "propose", "compact", "transfer", "check_quorum")
 @pytest.mark.parametrize(
     ("do", "fields", "seen"),
@@ -236,6 +249,47 @@ def test_a_server_crashes_within_a_step(probe: Probe, effects: int, reported: li
     assert [(step.event, step.state.role, step.state.last, len(step.sends)) for step in steps] == reported
     start = probe.step("restart")
     assert (start.state.term, start.state.last, start.log) == (*saved, None)
+
+
+def test_a_refusal_is_reported_once_even_if_it_is_the_only_effect(probe: Probe) -> None:
+    probe.begin()
+    step = probe.step("propose", value="refuse")
+    assert (step.event, step.refused, step.log, step.sends) == ("propose", ("refuse",), None, ())
+    step = probe.step("read", read="r13")
+    assert (step.read, step.refused, step.answers) == ("r13", ("r13",), ())
+    assert probe.steps("propose", value="statistic") == []
+
+
+@pytest.mark.parametrize(
+    ("event", "effects", "reported"),
+    [
+        (proposal("send and refuse"), 0, []),
+        (proposal("send and refuse"), 1, [("send and refuse",)]),
+        # The probe refuses before its two writes. A step that loses a write before it sends is not reported as a whole.
+        ({"do": "timeout"}, 0, []),
+        ({"do": "timeout"}, 1, [()]),
+        ({"do": "timeout"}, 2, [("transfer", "change")]),
+    ],
+)
+def test_a_crash_within_a_step_drops_refusals(
+    probe: Probe, event: dict[str, str], effects: int, reported: list[tuple[str, ...]]
+) -> None:
+    probe.begin()
+    assert [step.refused for step in probe.steps(**event, crash_after=effects)] == reported
+    assert probe.step("restart").refused == ()
+
+
+def test_a_refusal_during_a_crash_reaches_nobody(probe: Probe) -> None:
+    probe.begin()
+    assert probe.reboot().refused == ()
+
+
+def test_an_exploration_reports_a_refusal_but_does_not_hash_it(probe: Probe) -> None:
+    probe.begin()
+    before, refusal, after = probe.explore(*map(proposal, ("a", "refuse", "statistic")))
+    assert [step["refused"] for step in refusal["steps"]] == [["refuse"]]
+    assert before["hash"] == refusal["hash"] == after["hash"]
+    assert probe.explore(proposal("statistic"), history=[proposal("a"), proposal("refuse")]) == [after]
 
 
 @covers("pending_writes", "sync", "complete")

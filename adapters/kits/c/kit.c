@@ -31,6 +31,7 @@ static Buffer *journal; // the cluster's requests since "begin", from which a ne
 static TestedServer cluster[KIT_MAX_SERVERS + 1];
 static bool has_cluster;
 static bool has_dump_group;
+static Buffer *promised; // the names from kit_promise, for put_names
 
 // Each call of the mixer (that of SplitMix64) is a bijection, so inputs that differ in one word never collide.
 static uint64_t hash_of(const char *bytes, size_t size) {
@@ -85,7 +86,7 @@ static void put_message(const MessageTable *table, uint64_t id) {
 static void prepare(TestedServer *server, const Request *request) {
     kit_effects.left = request && request->crashes ? request->crash_after : UINT64_MAX;
     kit_effects.has_crashed = kit_effects.has_lost_write = false;
-    kit_effects.packets->size = kit_effects.answers->size = kit_effects.scratch->size = 0;
+    kit_effects.packets->size = kit_effects.answers->size = kit_effects.refused->size = kit_effects.scratch->size = 0;
     server->host.hears_leader = request && request->hears_leader;
 }
 
@@ -284,6 +285,18 @@ static void put_answers(void) {
     kit_put("]");
 }
 
+// Append a list of names that each end with a zero byte. An empty list is omitted, together with its prefix.
+static void put_names(const char *prefix, const Buffer *names) {
+    if (!names->size) return;
+    kit_put(prefix);
+    kit_put("[");
+    for (const char *name = names->at; name < names->at + names->size; name += strlen(name) + 1) {
+        kit_put_comma();
+        kit_put_string("", name, strlen(name));
+    }
+    kit_put("]");
+}
+
 static void put_sends(const TestedServer *server, KitEntries log, const MessageTable *messages) {
     kit_put(",\"sends\":[");
     for (size_t offset = 0; offset < kit_effects.packets->size;) {
@@ -315,7 +328,8 @@ static void put_writes(const TestedServer *server) {
 }
 
 static bool has_effect(const TestedServer *server, const Observation *seen) {
-    return kit_effects.packets->size || kit_effects.answers->size || server->write_count || has_new_disk(server) ||
+    bool tells_client = kit_effects.answers->size || kit_effects.refused->size;
+    return kit_effects.packets->size || tells_client || server->write_count || has_new_disk(server) ||
            memcmp(&server->state, &seen->state, sizeof(KitState)) != 0 || !are_equal(server->log, seen->log) ||
            !are_equal(server->applied, server->host.applied);
 }
@@ -335,6 +349,7 @@ static void put_step(const TestedServer *server, const Request *request, const O
     }
     if (library->reports_applied) put_change(server, ",\"applied\":", server->applied, server->host.applied);
     if (kit_effects.answers->size) put_answers();
+    put_names(",\"refused\":", kit_effects.refused);
     if (begun->pending_writes) put_writes(server);
     put_sends(server, seen->log, messages);
     kit_put("}");
@@ -508,6 +523,16 @@ int64_t kit_option(const char *name) {
     return 0;
 }
 
+void kit_promise(const char *duty) { kit_put_bytes(promised, duty, strlen(duty) + 1); }
+
+static void put_promises(void) {
+    int first = 1;
+    while (!is_in_cluster(first)) first++;
+    promised->size = 0;
+    if (library->promises) library->promises(&cluster[first].host);
+    put_names(",\"promises\":", promised);
+}
+
 static void begin(const Request *request) {
     if (!request->servers) kit_fail("kit: invalid begin: expected servers");
     if (request->spares && !library->change && !library->change_voters) {
@@ -526,6 +551,7 @@ static void begin(const Request *request) {
     kit_put_declarations(library, request);
     kit_put(",");
     start_cluster();
+    put_promises();
     kit_put("}");
 }
 
@@ -587,6 +613,8 @@ int kit_main(const KitLibrary *calls) {
     run_messages.buckets = (uint32_t *)kit_shared_memory(BUCKETS * sizeof *run_messages.buckets);
     kit_effects.packets = kit_new_buffer(STEP_BYTES);
     kit_effects.answers = kit_new_buffer(STEP_BYTES);
+    kit_effects.refused = kit_new_buffer(STEP_BYTES);
     kit_effects.scratch = kit_new_buffer(STEP_BYTES);
+    promised = kit_new_buffer(STEP_BYTES);
     return kit_supervise(respond);
 }

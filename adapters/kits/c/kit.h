@@ -168,6 +168,10 @@ typedef struct {
     KitClock clock;
 
     KitOption options[KIT_MAX_OPTIONS]; // such as {{"max_inflight", 3, {256, 1, 2}}}; see kit_option
+
+    // Call kit_promise for each optional duty that the library fulfils. The kit calls this function once for each run,
+    // so the promises may depend on the run's settings in `host` and on kit_option.
+    void (*promises)(KitHost *host);
 } KitLibrary;
 
 // Respond to the requests on stdin until it ends; return the exit code. Start no thread before: the kit forks.
@@ -179,6 +183,9 @@ KitEntry kit_entry(uint64_t term, const void *data, size_t size);
 
 // Return this run's value for one of the library's `options`.
 int64_t kit_option(const char *name);
+
+// Promise a duty, such as "forward-writes"; docs/reference/duties.md lists them. Call this only from `promises`.
+void kit_promise(const char *duty);
 
 // Return zeroed memory that is valid until the end of the present input.
 void *kit_scratch(size_t size);
@@ -219,6 +226,13 @@ void kit_restore(KitHost *host, KitEntries snapshot);
 
 // Answer a read from the present state machine.
 void kit_answer(KitHost *host, uint64_t read);
+
+// Report that the library has refused a client's request, now or after it had accepted the request at first.
+// `request` is the value of a write, "change" for a membership change, or "transfer". The kit copies it.
+void kit_refuse(KitHost *host, const char *request);
+
+// Report that the library has refused a read.
+void kit_refuse_read(KitHost *host, uint64_t read);
 
 // Stop a server for good, for example after its removal. It gets no more inputs, and a restart only shows its disk.
 void kit_shut_down(KitHost *host);

@@ -160,6 +160,17 @@ void kit_answer(KitHost *host, uint64_t read) {
     if (!kit_effects.has_crashed) kit_put_bytes(kit_effects.answers, &answer, sizeof answer);
 }
 
+void kit_refuse(KitHost *host, const char *request) {
+    (void)host;
+    if (!kit_effects.has_crashed) kit_put_bytes(kit_effects.refused, request, strlen(request) + 1);
+}
+
+void kit_refuse_read(KitHost *host, uint64_t read) {
+    char name[sizeof "r18446744073709551615"];
+    snprintf(name, sizeof name, "r%llu", (unsigned long long)read);
+    kit_refuse(host, name);
+}
+
 void kit_shut_down(KitHost *host) {
     if (!kit_effects.has_crashed) ((TestedServer *)host)->has_shut_down = true;
 }

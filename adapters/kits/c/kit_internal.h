@@ -117,6 +117,7 @@ typedef struct {
     uint64_t left; // writes and messages until the crash point
     bool has_crashed, has_lost_write;
     Buffer *packets, *answers, *scratch;
+    Buffer *refused; // the names of the refused requests, each with its terminating zero
 } Effects;
 
 extern Effects kit_effects;

@@ -82,14 +82,18 @@ func (c *cluster[M]) begin(r request) response {
 	}
 	maps.Copy(c.begun.Options, r.Options)
 	steps := []step{}
-	for _, name := range c.names {
+	var promises []string
+	for position, name := range c.names {
 		member := c.newMember(name, c.sent)
+		if promiser, canPromise := member.server.(Promiser); canPromise && position == 0 {
+			promises = promiser.Promises()
+		}
 		c.members = append(c.members, member)
 		steps = append(steps, member.steps(request{Do: "restart"})...)
 	}
 	first := header{"raftproof/trace/1", r.Servers, c.library.Network, c.library.ConfigurationFrom, r.PendingWrites}
 	return response{
-		Peer: c.library.Name, Header: &first, Can: c.library.Can, Steps: &steps,
+		Peer: c.library.Name, Header: &first, Can: c.library.Can, Promises: promises, Steps: &steps,
 		Options: c.library.Options, Clock: c.library.Clock, Kit: "go " + Version,
 	}
 }
@@ -310,6 +314,7 @@ func (m *member[M]) wholeStep(r request) []step {
 	m.look()
 	s := m.newStep(events[r.Do], log)
 	s.Applied, s.Answers, s.Read = m.names.change(applied, m.applied), m.host.answers, r.Read
+	s.Refused = m.host.refused
 	if r.Do == "deliver" {
 		s.Message = m.messages.described[r.Message]
 	}
@@ -325,7 +330,8 @@ func (m *member[M]) wholeStep(r request) []step {
 		s.Disk, s.Pending = m.names.diskChange(before, m.disk), len(m.host.writes)
 	}
 	isAlwaysShown := !slices.Contains(quietEvents, s.Event)
-	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || len(s.Answers) > 0 || s.Disk != nil || s.Pending > 0
+	tellsClient := len(s.Answers) > 0 || len(s.Refused) > 0
+	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || tellsClient || s.Disk != nil || s.Pending > 0
 	if isAlwaysShown || hasOutput || !reflect.DeepEqual(state, m.state) {
 		return []step{s}
 	}

@@ -28,6 +28,7 @@ type response struct {
 	Peer        string           `json:"peer,omitempty"`
 	Header      *header          `json:"header,omitempty"`
 	Can         []string         `json:"can,omitempty"`
+	Promises    []string         `json:"promises,omitempty"`
 	Options     map[string][]int `json:"options,omitempty"`
 	Clock       *Clock           `json:"clock,omitempty"`
 	Kit         string           `json:"kit,omitempty"`
@@ -56,6 +57,7 @@ type step struct {
 	Log     *change           `json:"log,omitempty"`
 	Applied *change           `json:"applied,omitempty"`
 	Answers []answer          `json:"answers,omitempty"`
+	Refused []string          `json:"refused,omitempty"`
 	Sends   []json.RawMessage `json:"sends"`
 	Disk    *disk             `json:"disk,omitempty"`
 	Pending int               `json:"pending,omitempty"`

@@ -78,6 +78,12 @@ type (
 	Ticker         interface{ Tick() }                         // "tick": let one tick pass
 )
 
+// A Promiser is a Server that promises optional duties, such as "forward-writes". docs/reference/duties.md lists them.
+type Promiser interface {
+	// Promises is called once for each run, before Start. Its result may depend on the run's settings in the Host.
+	Promises() []string
+}
+
 // A Writer has writes that complete later: the capability "pending_writes". It passes each to Host.Write.
 type Writer interface {
 	Store(write any)     // puts a write on the disk, and does not tell the library
@@ -141,6 +147,7 @@ type Host[M any] struct {
 	clock        *Clock
 	sent         []envelope[M]
 	answers      []answer
+	refused      []string
 	effectsLeft  int // writes and messages until the crash
 	hasLostWrite bool
 	writes       []any // pending, the oldest first
@@ -187,9 +194,18 @@ func (h *Host[M]) Answer(read string, applied uint64) {
 	}
 }
 
+// Refuse reports that the library has refused a client's request, now or after it had accepted the request at first.
+// The request is the name of a read, the value of a write, "change" for a membership change, or "transfer".
+func (h *Host[M]) Refuse(request string) {
+	if h.effectsLeft >= 0 {
+		h.refused = append(h.refused, request)
+	}
+}
+
 // prepare forgets the effects of the last request.
 func (h *Host[M]) prepare(r request) {
-	h.HearsLeader, h.sent, h.answers, h.hasLostWrite, h.effectsLeft = r.HearsLeader, nil, nil, false, math.MaxInt
+	h.sent, h.answers, h.refused = nil, nil, nil
+	h.HearsLeader, h.hasLostWrite, h.effectsLeft = r.HearsLeader, false, math.MaxInt
 	if r.CrashAfter != nil {
 		h.effectsLeft = *r.CrashAfter
 	}

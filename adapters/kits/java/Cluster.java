@@ -154,13 +154,15 @@ final class Cluster {
         var names = new ArrayList<>(founders);
         names.addAll(Objects.requireNonNullElse(request.spares(), List.of()));
         names.forEach(name -> servers.put(name, library.server().apply(this, name)));
+        var promises = servers.get(founders.get(0)).promises();
         var steps = new ArrayList<Json>();
         for (var server : servers.values()) steps.addAll(server.firstSteps());
         var header = Json.of("format", "raftproof/trace/1", "servers", founders)
                 .with("network", library.network(), "configuration_from", library.configurationFrom());
         if (request.pendingWrites()) header.put("pending_writes", true);
-        return Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps)
+        var response = Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps)
                 .with("kit", "java " + KIT_VERSION, "options", library.options(), "clock", library.clock());
+        return promises.isEmpty() ? response : response.with("promises", promises);
     }
 
     /** Leads a new server through a history and some inputs. Returns the results of the inputs, up to a failure. */

@@ -45,6 +45,14 @@ abstract class Server {
         return value;
     }
 
+    /**
+     * Returns the optional duties that the library fulfils, such as "forward-writes"; docs/reference/duties.md lists
+     * them. The kit asks once for each run, before {@link #start}, so the result may depend on the run's options.
+     */
+    List<String> promises() {
+        return List.of();
+    }
+
     // Optional: each needs the capability of its name.
 
     /** Returns all entries that the state machine has got. */
@@ -118,6 +126,15 @@ abstract class Server {
         if (effectsLeft >= 0) answers.add(Json.of("read", read, "applied", applied));
     }
 
+    /**
+     * Reports that the library has refused a client's request, now or after it had accepted the request at first.
+     *
+     * @param request the name of a read, the value of a write, "change" for a membership change, or "transfer"
+     */
+    final void refuse(String request) {
+        if (effectsLeft >= 0) refused.add(request);
+    }
+
     // The rest turns requests into steps.
 
     interface Input {
@@ -131,6 +148,7 @@ abstract class Server {
     private List<Json> steps = new ArrayList<>();
     private final List<Cluster.Envelope> outbox = new ArrayList<>();
     private final List<Json> answers = new ArrayList<>();
+    private final List<String> refused = new ArrayList<>();
     private final List<Object> writes = new ArrayList<>(); // pending, the oldest first
     private int stored; // how many of them are on the disk
     private Cluster.Envelope received;
@@ -174,6 +192,7 @@ abstract class Server {
     final void stop() throws Exception {
         if (isUp) crash();
         isUp = false;
+        refused.clear(); // a library may fail its requests as it shuts down, but a crash tells no client
         writes.clear();
         stored = 0;
     }
@@ -265,6 +284,7 @@ abstract class Server {
             var effects = Json.of("log", change(log, newLog), "applied", change(machine, newMachine), "read", read)
                     .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
                     .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
+                    .with("refused", refused.isEmpty() ? null : List.copyOf(refused))
                     .with("message", received == null ? null : received.shown());
             if (cluster.begun.pendingWrites()) {
                 effects.with("disk", diskChange(), "pending", writes.isEmpty() ? null : writes.size());
@@ -282,6 +302,7 @@ abstract class Server {
         read = null;
         outbox.clear();
         answers.clear();
+        refused.clear();
     }
 
     /** The server has lost a write before it sent anything. So only the earlier writes of the step count. */
@@ -306,6 +327,7 @@ abstract class Server {
         received = null;
         read = null;
         answers.clear();
+        refused.clear();
         if (isUnchanged) return;
         var vote = (String) saved.get("vote");
         var role = saved.number("term") > shown.number("term") && name.equals(vote) ? "candidate" : "follower";

@@ -164,6 +164,7 @@ class Member {
       log: changeOf(before.log, log),
       applied: changeOf(event === "start" ? [] : before.applied, applied),
       answers: host.answers.length > 0 ? host.answers : undefined,
+      refused: host.refused.length > 0 ? host.refused : undefined,
       ...(host.hasPendingWrites && { disk: this.#diskChange(), pending: host.writes.length }),
     };
     const sends = host.sent.map(({ to, message }) =>
@@ -237,6 +238,7 @@ class Cluster {
     const { server } = this.#members.get(servers[0]);
     if (spares.length > 0 && !server.change && !server.changeVoters) return { unsupported: "no membership changes" };
     if (pending_writes && !server.store) return { unsupported: "no pending writes" };
+    const promises = this.#library.promises?.(server.host) ?? [];
     const steps = [];
     for (const member of this.#members.values()) steps.push(...(await member.execute({ do: "restart" })));
     return {
@@ -244,6 +246,7 @@ class Cluster {
       kit: `javascript ${version}`,
       header: { format: "raftproof/trace/1", servers, network, configuration_from: configurationFrom, pending_writes },
       can: [...can, ...Object.keys(OPTIONAL_METHODS).filter((capability) => server[OPTIONAL_METHODS[capability]])],
+      promises: promises.length > 0 ? promises : undefined,
       options,
       clock,
       steps,

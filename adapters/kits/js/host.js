@@ -45,6 +45,7 @@ class Host {
     this.hearsLeader = request.hears_leader ?? false;
     this.sent = [];
     this.answers = [];
+    this.refused = [];
     this.hasLostWrite = false;
     this.#effectsLeft = request.crash_after ?? Infinity;
   }
@@ -68,6 +69,15 @@ class Host {
   /** Answer a read from a state machine that has applied this number of entries. */
   answer(read, applied) {
     if (this.#effectsLeft >= 0) this.answers.push({ read, applied });
+  }
+
+  /**
+   * Report that the library has refused a client's request, now or after it had accepted the request at first.
+   *
+   * @param request the name of a read, the value of a write, "change" for a membership change, or "transfer"
+   */
+  refuse(request) {
+    if (this.#effectsLeft >= 0) this.refused.push(request);
   }
 
   /** For `tick`: advance this server's `Date.now`, and fire each due `setTimeout` and `setInterval` once. */

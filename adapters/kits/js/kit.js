@@ -15,7 +15,7 @@ const { Cluster, reportFailure, serialized, uncaught } = require("./cluster");
  * - `start()`: create the library's server from the disk alone.
  * - `crash()`: drop all but the disk. Leave it out if "crash" is unsupported.
  * - `timeout()`, `heartbeat()`: let the timer expire.
- * - `propose(value)`: request a write. The library may refuse it.
+ * - `propose(value)`: request a write. If the library refuses it, call `host.refuse`.
  * - `receive(sender, message)`: deliver a message.
  * - `state()`: return term, vote, role and commit.
  * - `log()`: return all entries from index 1 on, or a promise of them.
@@ -62,6 +62,8 @@ class Server {
  * @param library.network "duplicating", "unordered" or "fifo"
  * @param library.configurationFrom "applied" or "appended": when a membership change takes effect
  * @param library.can capabilities without a method: "run", "learners", "crash_after", "pre_vote", "batch", "hears_leader"
+ * @param library.promises takes a `Host`, and returns the optional duties that the library fulfils with the settings of
+ *   that run, such as "forward-writes"; docs/reference/duties.md lists them
  * @param library.options for each option of the library, the integers that a run may draw, the default first
  * @param library.clock the library's timers: `{ heartbeat_ticks, min_election_ticks, max_election_ticks, max_drift }`
  * @param library.leftOut the fields that the hash leaves out, each as "Class.field": loggers, random timeouts

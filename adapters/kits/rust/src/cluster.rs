@@ -118,16 +118,21 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         self.begun = request;
         self.sent = Sent::new();
         self.members = self.begun.servers.iter().chain(&self.begun.spares).map(|name| self.member(name)).collect();
+        let promises = self.members[0].server.promises(&self.members[0].setup);
         let steps: Vec<_> = self.members.iter_mut().flat_map(|each| each.step(&restart(), &mut self.sent)).collect();
         let header = json!({
             "format": "raftproof/trace/1", "servers": self.begun.servers, "network": self.library.network,
             "configuration_from": self.library.configuration_from, "pending_writes": self.begun.pending_writes,
         });
-        json!({
+        let mut response = json!({
             "peer": self.library.name, "header": header, "can": self.library.can, "steps": steps,
             "options": BTreeMap::from_iter(self.library.options.clone()), "clock": self.library.clock,
             "kit": concat!("rust ", env!("CARGO_PKG_VERSION")),
-        })
+        });
+        if !promises.is_empty() {
+            response["promises"] = promises.into();
+        }
+        response
     }
 
     fn member(&self, name: &str) -> Member<S> {
@@ -265,6 +270,7 @@ impl<S: Server> Member<S> {
             hears_leader: request.hears_leader,
             sent: Vec::new(),
             answers: Vec::new(),
+            refused: Vec::new(),
             writes: Vec::new(),
             effects_left: request.crash_after.unwrap_or(i64::MAX),
             has_lost_write: false,
@@ -369,10 +375,14 @@ impl<S: Server> Member<S> {
             self.known.applied.clear();
         }
         let now = self.look();
-        let has_effect = now != self.known || !host.sent.is_empty() || !host.answers.is_empty();
+        let tells_client = !host.answers.is_empty() || !host.refused.is_empty();
+        let has_effect = now != self.known || !host.sent.is_empty() || tells_client;
         let mut step = self.step_to(now, event);
         step["read"] = request.read.clone().into();
         step["answers"] = host.answers.iter().map(|(read, count)| json!({"read": read, "applied": count})).collect();
+        if !host.refused.is_empty() {
+            step["refused"] = host.refused.into();
+        }
         step["sends"] = host
             .sent
             .into_iter()

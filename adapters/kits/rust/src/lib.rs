@@ -125,6 +125,12 @@ pub trait Server: Debug + Sized {
     /// Return the term and the content of a message.
     fn describe(message: &Self::Message) -> (u64, Body);
 
+    /// Return the optional duties that the library fulfils with this setup, such as "forward-writes".
+    /// The kit asks once for each run, before [`Server::start`]. docs/reference/duties.md lists the names.
+    fn promises(&self, setup: &Setup) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     // Optional: each needs the capability of its name.
 
     /// Return all entries that the state machine has got.
@@ -132,7 +138,7 @@ pub trait Server: Debug + Sized {
         Vec::new()
     }
     /// Make a server a "voter" or a "learner", or "removed". The request may demote a voter, or add a server that was
-    /// removed earlier. To refuse it, do nothing.
+    /// removed earlier. If the library refuses, call [`Host::refuse`] with "change".
     fn change(&mut self, host: &mut Host<Self>, member: Id, to: &str) {}
     /// Add and remove several voters at once, by joint consensus.
     fn change_voters(&mut self, host: &mut Host<Self>, add: &[Id], remove: &[Id]) {}
@@ -199,6 +205,7 @@ pub struct Host<S: Server> {
     pub hears_leader: bool,
     sent: Vec<(Id, S::Message)>,
     answers: Vec<(String, usize)>,
+    refused: Vec<String>,
     writes: Vec<Write>,
     /// Writes and messages until the crash.
     effects_left: i64,
@@ -229,6 +236,14 @@ impl<S: Server> Host<S> {
     pub fn answer(&mut self, read: &str, applied: usize) {
         if self.effects_left >= 0 {
             self.answers.push((read.into(), applied));
+        }
+    }
+
+    /// Report that the library has refused a client's request, now or after it had accepted the request at first.
+    /// `request` is the name of a read, the value of a write, "change" for a membership change, or "transfer".
+    pub fn refuse(&mut self, request: &str) {
+        if self.effects_left >= 0 {
+            self.refused.push(request.into());
         }
     }
 }

@@ -33,7 +33,19 @@ static KitEntry *record(KitHost *host, const char *format, ...) {
     return entry;
 }
 
+static void promises(KitHost *host) {
+    if (host->pre_vote) kit_promise("append-or-refuse-writes");
+    if (kit_option("offset") == 0) kit_promise("forward-writes");
+}
+
+static void begin_read(KitHost *host, uint64_t read) {
+    if (read == 13) kit_refuse_read(host, read);
+    else kit_answer(host, read);
+}
+
 static void timeout(KitHost *host) {
+    kit_refuse(host, "transfer");
+    kit_refuse(host, "change");
     probe(host)->state.vote = host->id;
     kit_save_vote(host, ++probe(host)->state.term, host->id);
     record(host, "timeout");
@@ -50,7 +62,11 @@ static void propose(KitHost *host, const char *value) {
     else if (!strcmp(value, "setup"))
         record(host, "%" PRIu64 " %s %zu %" PRId64 " %" PRId64, host->seed, text_of(host->pre_vote), host->batch,
                kit_option("limit"), kit_option("offset"));
-    else record(host, "%s", value);
+    else if (!strcmp(value, "refuse")) kit_refuse(host, value);
+    else if (!strcmp(value, "send and refuse")) {
+        heartbeat(host);
+        kit_refuse(host, value);
+    } else record(host, "%s", value);
 }
 
 static void receive(KitHost *host, const KitMessage *message) {
@@ -82,6 +98,7 @@ static void failed(KitHost *host, void **writes, size_t count) {
 }
 
 static void store(KitHost *host, void *write) { kit_save_entries(host, host->disk.log.count + 1, write, 1); }
+static void crash(KitHost *host) { kit_refuse(host, "change"); }
 static void compact(KitHost *host) { record(host, "compact"); }
 static void transfer(KitHost *host, int member) { record(host, "transfer %d", member); }
 static void check_quorum(KitHost *host) { record(host, "check_quorum"); }
@@ -95,11 +112,12 @@ int main(void) {
         .name = "probe", .network = "fifo", .uses_members_when_appended = true, .can_crash_after = true,
         .can_pre_vote = true, .can_batch = true, .can_hear_leader = true, .can_have_learners = true,
         .reports_applied = true, .start = start, .timeout = timeout, .heartbeat = heartbeat, .propose = propose,
-        .receive = receive, .state = state, .entry = entry, .dump = dump, .compact = compact, .read = kit_answer,
+        .receive = receive, .state = state, .entry = entry, .dump = dump, .compact = compact, .read = begin_read,
         .transfer = transfer, .check_quorum = check_quorum, .change = change, .change_voters = change_voters,
-        .store = store, .written = written, .failed = failed, .apply = apply, .tick = tick,
+        .store = store, .written = written, .failed = failed, .apply = apply, .tick = tick, .crash = crash,
         .clock = {1, 5, 9, 0.25},
         .options = {{"limit", 2, {1LL << 40, 1}}, {"offset", 3, {7, 0, -1}}},
+        .promises = promises,
     };
     return kit_main(&library);
 }

@@ -26,6 +26,21 @@ func main() {
 	})
 }
 
+func (p *probe) Promises() (promises []string) {
+	if p.host.PreVote {
+		promises = append(promises, "append-or-refuse-writes")
+	}
+	if p.host.Options["offset"] == 0 {
+		promises = append(promises, "forward-writes")
+	}
+	return promises
+}
+
+func (p *probe) Crash() {
+	p.memory = kit.Disk{}
+	p.host.Refuse("change")
+}
+
 func (p *probe) Start() {
 	p.memory, p.commit, p.appliedIndex = p.disk, 0, 0
 	p.memory.Log = slices.Clone(p.disk.Log)
@@ -37,6 +52,8 @@ func (p *probe) record(data string, members *kit.Members) {
 }
 
 func (p *probe) Timeout() {
+	p.host.Refuse("transfer")
+	p.host.Refuse("change")
 	p.memory.Term, p.memory.Vote = p.memory.Term+1, p.host.ID
 	if p.host.MayWrite() {
 		p.disk.Term, p.disk.Vote = p.memory.Term, p.memory.Vote
@@ -52,6 +69,11 @@ func (p *probe) Propose(value string) {
 		p.hidden++
 	case "statistic":
 		p.statistic++
+	case "refuse":
+		host.Refuse(value)
+	case "send and refuse":
+		p.Heartbeat()
+		host.Refuse(value)
 	case "setup":
 		p.record(fmt.Sprint(host.Seed, host.PreVote, host.Batch, host.Options["limit"], host.Options["offset"]), nil)
 	default:
@@ -65,6 +87,14 @@ func (p *probe) Change(member kit.ID, to string) {
 
 func (p *probe) ChangeVoters(add, remove []kit.ID) {
 	p.record("joint", &kit.Members{Voters: add, Outgoing: remove})
+}
+
+func (p *probe) Read(name string) {
+	if name == "r13" {
+		p.host.Refuse(name)
+	} else {
+		p.host.Answer(name, p.appliedIndex)
+	}
 }
 
 func (p *probe) Tick() {
@@ -97,13 +127,11 @@ func (p *probe) Describe(commit uint64) kit.Message {
 	return kit.Message{Type: "Heartbeat", Term: 1, Commit: commit}
 }
 
-func (p *probe) Crash()               { p.memory = kit.Disk{} }
 func (p *probe) Heartbeat()           { p.host.Send(2, p.commit) }
 func (p *probe) Receive(m uint64)     { p.record(fmt.Sprint("receive ", m, p.host.HearsLeader), nil) }
 func (p *probe) Compact()             { p.record("compact", nil) }
 func (p *probe) Transfer(to kit.ID)   { p.record(fmt.Sprint("transfer ", to), nil) }
 func (p *probe) CheckQuorum()         { p.record("check_quorum", nil) }
-func (p *probe) Read(name string)     { p.host.Answer(name, p.appliedIndex) }
 func (p *probe) Apply()               { p.appliedIndex = min(p.appliedIndex+1, p.commit) }
 func (p *probe) Store(index any)      { p.disk.Log = append(p.disk.Log, p.memory.Log[index.(uint64)-1]) }
 func (p *probe) Disk() kit.Disk       { return p.disk }

@@ -21,6 +21,23 @@ public final class Probe extends Server {
         super(cluster, name);
     }
 
+    List<String> promises() {
+        var promises = new ArrayList<String>();
+        if (cluster.begun.preVote()) promises.add("append-or-refuse-writes");
+        if (cluster.option("offset") == 0) promises.add("forward-writes");
+        return promises;
+    }
+
+    void crash() {
+        entries = null;
+        refuse("change");
+    }
+
+    void read(String read) {
+        if (read.equals("r13")) refuse(read);
+        else answer(read, appliedIndex);
+    }
+
     void start() {
         term = savedTerm;
         entries = new ArrayList<>(savedLog);
@@ -33,6 +50,8 @@ public final class Probe extends Server {
     }
 
     void timeout() {
+        refuse("transfer");
+        refuse("change");
         term++;
         if (mayWrite()) savedTerm = term;
         record("timeout");
@@ -44,6 +63,11 @@ public final class Probe extends Server {
             case "panic" -> throw new IllegalStateException("the probe stops");
             case "hidden" -> hidden++;
             case "statistic" -> statistic++;
+            case "refuse" -> refuse(value);
+            case "send and refuse" -> {
+                heartbeat();
+                refuse(value);
+            }
             case "setup" -> record("%s %s %s %s %s".formatted(
                     begun.seed(), begun.preVote(), begun.batch(), cluster.option("limit"), cluster.option("offset")));
             default -> record(value);
@@ -61,7 +85,6 @@ public final class Probe extends Server {
         entries.subList(entries.size() - writes.size(), entries.size()).clear();
     }
 
-    void crash() { entries = null; }
     void heartbeat() { send("2", Json.message("Heartbeat", 1, "commit", commit), commit); }
     void receive(Object message) { record("receive " + message + " " + hearsLeader); }
     void change(String member, String to) { record(to, "voters", List.of("1"), "learners", List.of(member)); }
@@ -69,7 +92,6 @@ public final class Probe extends Server {
     void compact() { record("compact"); }
     void transfer(String member) { record("transfer " + member); }
     void checkQuorum() { record("check_quorum"); }
-    void read(String read) { answer(read, appliedIndex); }
     void tick() { if (cluster.begun.ticks()) record("tick"); }
     void apply() { appliedIndex = Math.min(appliedIndex + 1, commit); }
     void store(Object index) { savedLog.add(entries.get((int) index - 1)); }

@@ -15,7 +15,19 @@ class Probe extends Server {
     clearTimeout(setTimeout(() => this.record("a cancelled timer"), 10));
   }
 
+  crash() {
+    this.entries = [];
+    this.host.refuse("change");
+  }
+
+  read(name) {
+    if (name === "r13") this.host.refuse(name);
+    else this.host.answer(name, this.appliedIndex);
+  }
+
   timeout() {
+    this.host.refuse("transfer");
+    this.host.refuse("change");
     this.term++;
     if (this.host.mayWrite()) this.savedTerm = this.term;
     this.record("timeout");
@@ -28,7 +40,11 @@ class Probe extends Server {
     else if (value === "hidden") this.hidden.get("counts").add({});
     else if (value === "statistic") this.statistic++;
     else if (value === "setup") this.record(`${seed} ${preVote} ${batch ?? 0} ${options.limit} ${options.offset}`);
-    else this.record(value);
+    else if (value === "refuse") this.host.refuse(value);
+    else if (value === "send and refuse") {
+      this.heartbeat();
+      this.host.refuse(value);
+    } else this.record(value);
   }
 
   written(index) {
@@ -42,7 +58,6 @@ class Probe extends Server {
     this.entries.splice(-writes.length);
   }
 
-  crash() { this.entries = []; }
   record(data, configuration) { this.host.write(this.entries.push({ term: 1, data, configuration })); }
   heartbeat() { this.host.send("2", this.commit); }
   receive(sender, message) { this.record(`receive ${message} ${this.host.hearsLeader}`); }
@@ -51,7 +66,6 @@ class Probe extends Server {
   compact() { this.record("compact"); }
   transfer(member) { this.record(`transfer ${member}`); }
   checkQuorum() { this.record("check_quorum"); }
-  read(name) { this.host.answer(name, this.appliedIndex); }
   tick() { this.host.advanceClock(10); }
   apply() { this.appliedIndex = Math.min(this.appliedIndex + 1, this.commit); }
   store(index) { this.savedLog.push(this.entries[index - 1]); }
@@ -68,6 +82,10 @@ serve({
   network: "fifo",
   configurationFrom: "appended",
   can: ["run", "crash_after", "pre_vote", "batch", "hears_leader", "learners"],
+  promises: ({ preVote, options }) => [
+    ...(preVote ? ["append-or-refuse-writes"] : []),
+    ...(options.offset === 0 ? ["forward-writes"] : []),
+  ],
   options: { limit: [2 ** 40, 1], offset: [7, 0, -1] },
   clock: { heartbeat_ticks: 1, min_election_ticks: 5, max_election_ticks: 9, max_drift: 0.25 },
   leftOut: ["Probe.statistic"],

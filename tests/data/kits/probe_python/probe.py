@@ -2,6 +2,9 @@
 
 A probe is not a Raft. It records each call as a log entry, and begins a write for that entry. When the write completes,
 the probe commits the entry, and sends a heartbeat to server 2.
+
+The probe refuses the read r13 and two special values. It also refuses requests at a timeout and at a crash, like a
+library that gives up on waiting requests. Its promises depend on the settings of the run.
 """
 
 from typing import ClassVar
@@ -24,18 +27,25 @@ class Probe(Server):
     saved_term = hidden = statistic = 0
     saved_log: tuple[Json, ...] = ()
 
+    def promises(self) -> list[str]:
+        promises = ["append-or-refuse-writes"] if self.host.pre_vote else []
+        return [*promises, "forward-writes"] if self.host.options["offset"] == 0 else promises
+
     def start(self) -> None:
         self.term, self.entries = self.saved_term, list(self.saved_log)
         self.commit = self.applied_index = 0
 
     def crash(self) -> None:
         self.entries = []
+        self.host.refuse("change")
 
     def record(self, data: str, **members: list[str]) -> None:
         self.entries.append({"term": 1, "data": data, "configuration": members or None})
         self.host.write(len(self.entries))
 
     def timeout(self) -> None:
+        self.host.refuse("transfer")
+        self.host.refuse("change")
         self.term += 1
         if self.host.may_write():
             self.saved_term = self.term
@@ -52,6 +62,11 @@ class Probe(Server):
             self.hidden += 1
         elif value == "statistic":
             self.statistic += 1
+        elif value == "refuse":
+            host.refuse(value)
+        elif value == "send and refuse":
+            self.heartbeat()
+            host.refuse(value)
         elif value == "setup":
             limit, offset = host.options["limit"], host.options["offset"]
             self.record(f"{host.seed} {str(host.pre_vote).lower()} {host.batch or 0} {limit} {offset}")
@@ -77,7 +92,10 @@ class Probe(Server):
         self.record("check_quorum")
 
     def read(self, name: str) -> None:
-        self.host.answer(name, self.applied_index)
+        if name == "r13":
+            self.host.refuse(name)
+        else:
+            self.host.answer(name, self.applied_index)
 
     def advance_clock(self) -> None:
         if self.host.ticks:

@@ -1,6 +1,6 @@
 //! A translation of ../../probe_python/probe.py.
 
-use kit::{Body, Clock, Disk, Entry, Host, Id, Library, Members, Server, State, Write};
+use kit::{Body, Clock, Disk, Entry, Host, Id, Library, Members, Server, Setup, State, Write};
 
 #[derive(Debug, Default)]
 struct Probe {
@@ -37,6 +37,11 @@ impl Probe {
 impl Server for Probe {
     type Message = u64;
 
+    fn promises(&self, setup: &Setup) -> Vec<&'static str> {
+        let appends = setup.pre_vote.then_some("append-or-refuse-writes");
+        let forwards = (setup.option("offset") == 0).then_some("forward-writes");
+        appends.into_iter().chain(forwards).collect()
+    }
     fn start(&mut self, _: &mut Host<Self>) {
         (self.memory, self.commit, self.applied_index) = (self.disk.clone(), 0, 0);
     }
@@ -44,6 +49,8 @@ impl Server for Probe {
         self.memory = Disk::default();
     }
     fn timeout(&mut self, host: &mut Host<Self>) {
+        host.refuse("transfer");
+        host.refuse("change");
         (self.memory.term, self.memory.vote) = (self.memory.term + 1, Some(host.setup.id));
         if host.may_write() {
             (self.disk.term, self.disk.vote) = (self.memory.term, self.memory.vote);
@@ -60,6 +67,11 @@ impl Server for Probe {
             "panic" => panic!("the probe stops"),
             "hidden" => self.hidden += 1,
             "statistic" => self.statistic += 1,
+            "refuse" => host.refuse(value),
+            "send and refuse" => {
+                self.heartbeat(host);
+                host.refuse(value);
+            }
             "setup" => self.record(host, &format!("{} {} {batch} {limit} {offset}", setup.seed, setup.pre_vote), None),
             _ => self.record(host, value, None),
         }
@@ -84,7 +96,10 @@ impl Server for Probe {
         self.record(host, "check_quorum", None);
     }
     fn read(&mut self, host: &mut Host<Self>, name: &str) {
-        host.answer(name, self.applied_index);
+        match name {
+            "r13" => host.refuse(name),
+            _ => host.answer(name, self.applied_index),
+        }
     }
     fn tick(&mut self, host: &mut Host<Self>) {
         if host.setup.ticks {
