@@ -2,12 +2,15 @@
 
 import shutil
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from adapters.catalogue import ADAPTERS
 from raftproof.adapter import judge_adapter
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import ask_adapter
 from raftproof.bundle.projects import LANGUAGES
 from raftproof.raft import Bounds
 from tests.support import toolchains
@@ -33,15 +36,41 @@ def test_a_kit_can_be_explored(language: str) -> None:
     assert [(each.ending, each.deviations) for each in judgement.explorations] == [("complete", ())]
 
 
-def built_without(directory: Path, template: str, condition: str) -> str:
-    """Build a copy of a template for Go whose Raft lacks a condition; return the program."""
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_template_promises_to_append_or_refuse_writes(language: str) -> None:
+    write = {"do": "propose", "server": "1", "value": "a"}
+    with closing(AdapterProcess(toolchains.adapter(f"templates/{language}"))) as process:
+        begun = ask_adapter(process, {"do": "begin", "servers": ["1"], "seed": 1})
+        [as_follower] = ask_adapter(process, write).steps
+        ask_adapter(process, {"do": "timeout", "server": "1"})
+        [as_leader] = ask_adapter(process, write).steps
+    assert begun.promises == ("append-or-refuse-writes",)
+    assert (as_follower.refused, as_follower.log) == (("a",), None)
+    assert (as_leader.refused, as_leader.log.entries[-1].data) == ((), "a")
+
+
+def built_without(directory: Path, template: str, code: str, file: str = "raft.go") -> str:
+    """Build a copy of a template for Go that lacks a piece of code in one file; return the program."""
     toolchains.adapter(f"templates/{template}")  # skips the test without Go
     shutil.copytree(ADAPTERS / "templates" / template, directory / template)
-    source = directory / template / "raft.go"
-    assert source.read_text().count(condition) == 1
-    source.write_text(source.read_text().replace(condition, ""))
+    source = directory / template / file
+    assert source.read_text().count(code) == 1
+    source.write_text(source.read_text().replace(code, ""))
     subprocess.run(["go", "build", "-o", "adapter"], cwd=source.parent, check=True)
     return str(source.with_name("adapter"))
+
+
+def test_refusals_do_not_change_an_exploration(tmp_path: Path) -> None:
+    silent = [built_without(tmp_path, "go", "s.host.Refuse(value)", "adapter.go")]
+    bounds = Bounds(servers=2, terms=1, writes=1, forwarding=True)  # with forwarding, followers get writes, too
+    states = []
+    for adapter in (toolchains.adapter("templates/go"), silent):
+        judgement = judge_adapter(adapter, explore=bounds, workers=1)
+        assert judgement.is_accepted, str(judgement)
+        [exploration] = judgement.explorations
+        assert exploration.ending == "complete"
+        states.append(exploration.states)
+    assert states[0] == states[1]
 
 
 def test_a_script_and_an_exploration_find_a_commit_of_an_old_term(tmp_path: Path) -> None:

@@ -146,7 +146,6 @@ static void timeout(KitHost *host) { raft_election_timeout(host->server); }
 static void heartbeat(KitHost *host) { raft_heartbeat_timeout(host->server); }
 static void check_quorum(KitHost *host) { raft_quorum_timeout(host->server); }
 static void compact(KitHost *host) { raft_compact(host->server); }
-static void propose(KitHost *host, const char *value) { raft_propose(host->server, value, strlen(value)); }
 static void begin_read(KitHost *host, uint64_t read) { raft_read(host->server, read); }
 static void transfer(KitHost *host, int member) { raft_transfer(host->server, member); }
 static void change_voters(KitHost *host, KitSet add, KitSet remove) { raft_change_voters(host->server, add, remove); }
@@ -155,6 +154,11 @@ static void change(KitHost *host, int member, KitChange to) {
     if (to == KIT_VOTER) raft_add_voter(host->server, member);
     if (to == KIT_LEARNER) raft_add_learner(host->server, member);
     if (to == KIT_REMOVED) raft_remove(host->server, member);
+}
+
+// LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+static void propose(KitHost *host, const char *value) {
+    if (!raft_propose(host->server, value, strlen(value))) kit_refuse(host, value);
 }
 
 // LIBRARY: its visible state, and its log in memory.
@@ -196,6 +200,13 @@ static void dump(KitHost *host) {
     }
 }
 
+// LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
+// With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+static void promises(KitHost *host) {
+    (void)host; // a promise may depend on the settings of the run
+    kit_promise("append-or-refuse-writes");
+}
+
 // LIBRARY: delete the capabilities and the optional functions that it lacks.
 int main(void) {
     static const KitLibrary library = {
@@ -224,6 +235,7 @@ int main(void) {
         .change_voters = change_voters,
         // The default comes first. It is small, so that a follower needs several messages to catch up.
         .options = {{"max_entries", 3, {2, 1, 64}}},
+        .promises = promises,
     };
     return kit_main(&library);
 }

@@ -26,6 +26,10 @@ func main() {
 	})
 }
 
+// LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
+// With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+func (s *server) Promises() []string { return []string{"append-or-refuse-writes"} }
+
 // LIBRARY: its storage. Copy the data: the disk must not share memory with the server.
 func (s *server) Save(state Durable) {
 	if s.host.MayWrite() {
@@ -46,10 +50,16 @@ func (s *server) Start() {
 func (s *server) Crash() { s.raft = nil }
 
 // LIBRARY: give it each input, and let it finish all its work.
-func (s *server) Timeout()             { s.raft.Timeout() }
-func (s *server) Heartbeat()           { s.raft.Heartbeat() }
-func (s *server) Propose(value string) { s.raft.Propose(value) }
-func (s *server) Receive(m Message)    { s.raft.Receive(m) }
+func (s *server) Timeout()          { s.raft.Timeout() }
+func (s *server) Heartbeat()        { s.raft.Heartbeat() }
+func (s *server) Receive(m Message) { s.raft.Receive(m) }
+
+// LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+func (s *server) Propose(value string) {
+	if !s.raft.Propose(value) {
+		s.host.Refuse(value)
+	}
+}
 
 // LIBRARY: read the state and the log of the running server.
 func (s *server) State() kit.State {

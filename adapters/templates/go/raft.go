@@ -67,14 +67,16 @@ func (r *Raft) Heartbeat() {
 	}
 }
 
-func (r *Raft) Propose(data string) {
+// Propose appends a write, and returns whether it was accepted. Only a leader accepts writes.
+func (r *Raft) Propose(data string) bool {
 	if r.Role != "leader" {
-		return
+		return false
 	}
 	r.Log = append(r.Log, Entry{r.Term, data})
 	r.io.Save(r.Durable)
 	r.countMatch(r.id, len(r.Log))
 	r.Heartbeat()
+	return true
 }
 
 func (r *Raft) Receive(m Message) {

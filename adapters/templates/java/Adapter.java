@@ -22,6 +22,12 @@ public final class Adapter extends Server implements Raft.Io {
         super(cluster, name);
     }
 
+    // LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
+    // With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+    List<String> promises() {
+        return List.of("append-or-refuse-writes");
+    }
+
     // LIBRARY: its storage. Copy the data: the disk must not share memory with the server.
     public void save(Raft.Durable state) {
         if (mayWrite()) disk = new Raft.Durable(state.term(), state.vote(), List.copyOf(state.log()));
@@ -51,7 +57,8 @@ public final class Adapter extends Server implements Raft.Io {
     }
 
     void propose(String value) {
-        raft.propose(value);
+        // LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+        if (!raft.propose(value)) refuse(value);
     }
 
     void receive(Object message) {

@@ -66,12 +66,14 @@ final class Raft {
         }
     }
 
-    void propose(String data) {
-        if (role != Role.LEADER) return;
+    /** Appends a write, and returns whether it was accepted. Only a leader accepts writes. */
+    boolean propose(String data) {
+        if (role != Role.LEADER) return false;
         log.add(new Entry(term, data));
         save();
         countMatch(id, log.size());
         heartbeat();
+        return true;
     }
 
     void receive(Message m) {

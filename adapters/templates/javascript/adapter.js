@@ -40,7 +40,8 @@ class Adapter extends Server {
   }
 
   propose(value) {
-    this.raft.propose(value);
+    // LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+    if (!this.raft.propose(value)) this.host.refuse(value);
   }
 
   receive(sender, message) {
@@ -73,6 +74,9 @@ serve({
   name: "tiny Raft in JavaScript",
   newServer: (host) => new Adapter(host),
   can: ["run", "crash_after", "batch"],
+  // LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
+  // With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+  promises: () => ["append-or-refuse-writes"],
   // LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
   options: { max_entries: [64, 1, 2] },
   // LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.randomTimeout".

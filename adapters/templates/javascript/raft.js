@@ -27,12 +27,14 @@ class Raft {
     if (this.role === "leader") this.peers.forEach((peer) => this.sendEntries(peer));
   }
 
+  /** Append a write, and return whether it was accepted. Only a leader accepts writes. */
   propose(data) {
-    if (this.role !== "leader") return;
+    if (this.role !== "leader") return false;
     this.log.push({ term: this.term, data });
     this.save();
     this.countMatch(this.id, this.log.length);
     this.heartbeat();
+    return true;
   }
 
   receive(sender, message) {

@@ -24,6 +24,11 @@ class Adapter(Server):
         super().__init__(host)
         self.disk = Durable()
 
+    # LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
+    # With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+    def promises(self) -> list[str]:
+        return ["append-or-refuse-writes"]
+
     # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
     def save(self, durable: Durable) -> None:
         if self.host.may_write():
@@ -49,7 +54,9 @@ class Adapter(Server):
         self.raft.heartbeat()
 
     def propose(self, value: str) -> None:
-        self.raft.propose(value)
+        # LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+        if not self.raft.propose(value):
+            self.host.refuse(value)
 
     def receive(self, sender: str, message: Message) -> None:
         self.raft.receive(sender, message)

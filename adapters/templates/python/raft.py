@@ -65,12 +65,15 @@ class Raft:
             for peer in self.peers:
                 self.send_entries(peer)
 
-    def propose(self, data: str) -> None:
-        if self.role == "leader":
-            self.log += (Entry(self.term, data),)
-            self.save()
-            self.count_match(self.name, len(self.log))
-            self.heartbeat()
+    def propose(self, data: str) -> bool:
+        """Append a write, and return whether it was accepted. Only a leader accepts writes."""
+        if self.role != "leader":
+            return False
+        self.log += (Entry(self.term, data),)
+        self.save()
+        self.count_match(self.name, len(self.log))
+        self.heartbeat()
+        return True
 
     def receive(self, sender: str, message: Message) -> None:
         if message.term > self.term:

@@ -5,7 +5,7 @@
 
 mod raft;
 
-use kit::{Host, Library, Server, State};
+use kit::{Host, Library, Server, Setup, State};
 use raft::{Body, Durable, Effect, Entry, Message, Raft, Role};
 
 /// The hash covers all that `Debug` shows.
@@ -40,6 +40,12 @@ impl Adapter {
 impl Server for Adapter {
     type Message = Message;
 
+    /// LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
+    /// With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+    fn promises(&self, _: &Setup) -> Vec<&'static str> {
+        vec!["append-or-refuse-writes"]
+    }
+
     /// LIBRARY: create a server from its disk alone.
     fn start(&mut self, host: &mut Host<Self>) {
         let setup = &host.setup;
@@ -63,7 +69,10 @@ impl Server for Adapter {
     }
 
     fn propose(&mut self, host: &mut Host<Self>, value: &str) {
-        self.raft.propose(value);
+        // LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+        if !self.raft.propose(value) {
+            host.refuse(value);
+        }
         self.work(host);
     }
 

@@ -90,13 +90,16 @@ impl Raft {
         }
     }
 
-    pub fn propose(&mut self, data: &str) {
-        if self.role == Role::Leader {
-            self.state.log.push(Entry { term: self.state.term, data: data.into() });
-            self.save();
-            self.count_match(self.id, self.last());
-            self.heartbeat();
+    /// Append a write, and return whether it was accepted. Only a leader accepts writes.
+    pub fn propose(&mut self, data: &str) -> bool {
+        if self.role != Role::Leader {
+            return false;
         }
+        self.state.log.push(Entry { term: self.state.term, data: data.into() });
+        self.save();
+        self.count_match(self.id, self.last());
+        self.heartbeat();
+        true
     }
 
     pub fn receive(&mut self, Message { from, term, body, .. }: Message) {
