@@ -1,0 +1,3 @@
+module raftproof/yardstick
+
+go 1.21
