@@ -86,6 +86,7 @@ nav:
       - The adapter protocol: reference/adapter-protocol.md
       - Adapter kits: reference/kits.md
       - Guards: reference/guards.md
+      - Duties: reference/duties.md
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md
       - Supported Python: reference/supported-python.md

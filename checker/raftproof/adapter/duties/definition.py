@@ -1,0 +1,99 @@
+"""What a duty is: a rule that looks at one turn of a server, and says whether something fell due and was done."""
+
+import inspect
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from raftproof.adapter.duties.leadership import TermInOffice
+from raftproof.adapter.duties.memory import ServerMemory
+from raftproof.adapter.duties.turns import Input, ObservedTurn
+
+
+@dataclass(kw_only=True)
+class Turn(ObservedTurn):
+    """All that a duty can look at: a turn, and the `memory` of its server, which does not include that turn yet."""
+
+    memory: ServerMemory
+
+    @property
+    def leadership(self) -> TermInOffice:
+        """The memory of the server's term in office, for a duty of leaders."""
+        assert self.memory.leadership is not None
+        return self.memory.leadership
+
+
+class Due(NamedTuple):
+    """One occasion on which a duty has fallen due.
+
+    Attributes:
+        is_met: Whether the server has done what it had to.
+        peer: The other server that is concerned, if there is one.
+        since: The position of the earliest event on which the duty rests, if that is not in the present turn.
+    """
+
+    is_met: bool
+    peer: str | None = None
+    since: int | None = None
+
+
+Rule = Callable[[Turn], Iterator[Due]]
+
+Subject = Literal["leader", "other", "any"]
+"""The servers that have a duty, by their role at the start of a turn."""
+
+SWITCHABLE_FEATURES = ("check_quorum", "hears_leader")
+"""An option of a library may switch these off. So in a run that sets options, their duties need a promise."""
+
+
+@dataclass(frozen=True, eq=False)
+class Duty:
+    """A named rule.
+
+    Attributes:
+        rule: Yields the occasions on which the duty falls due in a turn. Its name and its summary are the duty's.
+        subject: The servers that have the duty.
+        inputs: The inputs at which it can fall due; empty for all.
+        neglect: Completes the sentence "Server 1 ..." for a neglect. It may contain "{peer}".
+        source: Where the Raft paper or the thesis demands the duty.
+        laws: The laws of our liveness proof that the duty stands for.
+        needs: The capability or the promise that implies the duty, or "" if every library has it.
+        is_optional: Whether the duty applies only to an adapter that promises it.
+    """
+
+    rule: Rule
+    subject: Subject
+    inputs: Collection[Input]
+    neglect: str
+    source: str
+    laws: tuple[str, ...]
+    needs: str
+    is_optional: bool
+
+    @property
+    def name(self) -> str:
+        return self.rule.__name__.replace("_", "-")
+
+    @property
+    def demand(self) -> str:
+        """What a server must do, in one sentence."""
+        return (inspect.getdoc(self.rule) or "").partition("\n\n")[0].replace("\n", " ")
+
+    def applies(self, can: Collection[str], promises: Collection[str], has_options: bool = False) -> bool:
+        """Return whether a run holds its servers to the duty. `has_options`: it sets options of the library."""
+        if self.is_optional or (has_options and self.needs in SWITCHABLE_FEATURES):
+            return self.name in promises
+        return not self.needs or self.needs in can or self.needs in promises
+
+
+def duty(
+    subject: Subject,
+    *inputs: Input,
+    neglect: str,
+    source: str,
+    laws: tuple[str, ...] = (),
+    needs: str = "",
+    is_optional: bool = False,
+) -> Callable[[Rule], Duty]:
+    """Make a rule a duty. The arguments are the attributes of `Duty`."""
+    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, needs, is_optional)

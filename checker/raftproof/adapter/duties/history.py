@@ -1,0 +1,98 @@
+"""What the servers of a run have in common: their present views, the messages, and the answers to clients."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from raftproof.adapter.duties.views import ReportedServer
+from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, DeclaredClock
+from raftproof.oracle import steps as msg
+
+FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
+TO_LEADER = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
+VOTE_REQUESTS = (msg.RequestVote, msg.PreVote)
+VOTES = (msg.RequestVoteResponse, msg.PreVoteResponse)
+
+CampaignReason = Literal["timeout", "transfer"]
+
+
+class RunTime(NamedTuple):
+    """A point in time: the position of an event in the run, and the number of ticks at that event's server."""
+
+    position: int
+    tick: int
+
+
+class TrackedRequest(NamedTuple):
+    """A client's write, read or transfer: its event, the position of that event, and its server's term then."""
+
+    event: ClusterEvent
+    position: int
+    term: int
+
+
+@dataclass(eq=False)
+class SentMessage:
+    """A message, and what is known about it.
+
+    Attributes:
+        at: When it was sent.
+        is_explained: Whether it was sent in a clear turn. Only then are the next three attributes known.
+        cause: The message in whose turn it was sent, unless that had been delivered before.
+        request: The client's request that it forwards.
+        reason: For a vote request, why its sender campaigns.
+        is_handled: Whether it has been received in a clear turn.
+    """
+
+    message: msg.Message
+    at: RunTime
+    is_explained: bool = False
+    cause: "SentMessage | None" = None
+    request: TrackedRequest | None = None
+    reason: CampaignReason | None = None
+    is_handled: bool = False
+
+
+class RunHistory:
+    """The facts of a run that do not belong to one server.
+
+    Attributes:
+        can: The capabilities that the adapter has declared for the run.
+        clock: The library's timers, in a run with ticks.
+        views: Each server after its last event.
+        down: The servers that are crashed, or may have stopped after a failed write.
+        started: For each server, the position of the event in which it has last started.
+        campaigned: For each server, the position of the last turn in which it may have begun a campaign.
+        timed_out: For each server, the position of the last request that has let an election timeout pass.
+        settled: The names of the reads that were answered or refused.
+        has_transfers: Whether any server was asked for a transfer.
+    """
+
+    def __init__(self, options: ClusterOptions, can: Collection[str], clock: DeclaredClock | None) -> None:
+        self.can = can
+        self.options = options
+        self.clock = clock if options.ticks else None
+        self.views: dict[str, ReportedServer] = {}
+        self.down: set[str] = set()
+        self.started: dict[str, int] = defaultdict(lambda: -1)
+        self.campaigned: dict[str, int] = defaultdict(lambda: -1)
+        self.timed_out: dict[str, int] = defaultdict(lambda: -1)
+        self.settled: set[str] = set()
+        self.has_transfers = False
+        self._by_id: dict[object, SentMessage] = {}
+        self._by_link: dict[tuple[str, str], list[SentMessage]] = defaultdict(list)
+
+    def add(self, message: msg.Message, at: RunTime) -> None:
+        sent = self._by_id[message.id] = SentMessage(message, at)
+        self._by_link[message.sender, message.to].append(sent)
+
+    def record_of(self, message: msg.Message) -> SentMessage:
+        return self._by_id[message.id]
+
+    def sent_since(self, position: int, sender: str, receiver: str) -> Iterator[SentMessage]:
+        """Yield the messages on a link from an event on, the latest first."""
+        for sent in reversed(self._by_link[sender, receiver]):
+            if sent.at.position < position:
+                return
+            yield sent

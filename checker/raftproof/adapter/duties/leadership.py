@@ -1,0 +1,319 @@
+"""The part of a server's memory that lasts for one term in office: its followers, its reads and its transfer."""
+
+from dataclasses import dataclass, field
+from typing import Literal
+
+from raftproof.adapter.duties.history import (
+    FROM_LEADER,
+    TO_LEADER,
+    RunTime,
+    TrackedRequest,
+)
+from raftproof.adapter.duties.turns import ObservedTurn
+from raftproof.adapter.duties.views import ReportedServer
+from raftproof.oracle import steps as msg
+
+READ_ROUNDS = 2
+"""The heartbeat rounds, each answered by a quorum, after which a read is overdue. The first may predate the read."""
+
+TRANSFER_TIMEOUTS = 2
+"""The election timeouts after which a transfer is overdue. The thesis says about one (3.10)."""
+
+
+@dataclass
+class MemberLink:
+    """What a leader knows about one other member.
+
+    Attributes:
+        last_sent: When the leader has last sent it entries or a heartbeat.
+        heard_tick: When it may last have counted as active.
+        answered: When the latest message that it has accepted was sent.
+        acknowledged: The index up to which the leader has to know that their logs match.
+        last_request: The latest entries or snapshot. A leader may ignore the answers to earlier ones.
+        is_waiting: Whether the answer to `last_request` may be outstanding.
+        is_pipelined: Whether it was sent while the one before was unanswered. A leader may handle answers in order.
+        is_heartbeat: Whether it is an empty heartbeat, whose rejection may only make the leader begin to probe.
+        rejected: The `prev_index` of `last_request`, if the member has rejected it.
+        silent_heartbeats: The heartbeat timeouts since `last_sent`.
+        round_start: The position of the last heartbeat.
+        progress: The state of the member's replication at that heartbeat.
+        stuck_rounds: The rounds in a row in which nothing was lost, and `progress` did not change.
+    """
+
+    last_sent: RunTime
+    heard_tick: int
+    answered: RunTime | None = None
+    acknowledged: int = 0
+    last_request: msg.Message | None = None
+    is_waiting: bool = True
+    is_pipelined: bool = False
+    is_heartbeat: bool = False
+    rejected: int | None = None
+    silent_heartbeats: int = 0
+    round_start: int | None = None
+    progress: object = None
+    stuck_rounds: int = 0
+
+    def note_response(self, turn: ObservedTurn) -> None:
+        response, request = turn.message, turn.answered_request
+        is_accepted = not isinstance(response, msg.AppendEntriesResponse) or response.success
+        if is_accepted and request:
+            self.answered = max(self.answered or request.at, request.at)
+        self.acknowledged, self.rejected = self.acknowledged_after(turn), self.rejected_after(turn)
+        self.is_waiting &= self._awaited_response(turn) is None
+
+    def _awaited_response(self, turn: ObservedTurn) -> msg.AppendEntriesResponse | None:
+        """Return the message of a turn if it is the member's first response to `last_request`."""
+        request = turn.answered_request
+        if request and request.message is self.last_request:
+            response = turn.message
+            if isinstance(response, msg.AppendEntriesResponse) and response.term == request.message.term:
+                return response
+        return None
+
+    def acknowledged_after(self, turn: ObservedTurn) -> int:
+        response = self._awaited_response(turn)
+        if response and response.success and not self.is_pipelined:
+            return max(self.acknowledged, response.index)
+        return self.acknowledged
+
+    def rejected_after(self, turn: ObservedTurn) -> int | None:
+        if turn.input is not msg.AppendEntriesResponse or not self.last_request or turn.sender != self.last_request.to:
+            return self.rejected
+        response = self._awaited_response(turn)
+        if response and not response.success and isinstance(self.last_request, msg.AppendEntries):
+            return self.last_request.prev_index if turn.is_answer_in_order and not self.is_heartbeat else None
+        return None  # any other response may change where the leader continues
+
+    def is_up_to_date(self, turn: ObservedTurn) -> bool:
+        """Return whether the member has acknowledged the leader's whole log, and no request to it is in flight."""
+        has_answered = not self.is_waiting or self._awaited_response(turn) is not None
+        return has_answered and self.acknowledged_after(turn) == turn.before.state.last
+
+    def note_sent(self, message: msg.Message, turn: ObservedTurn) -> None:
+        self.last_sent, self.silent_heartbeats = turn.at, 0
+        if not isinstance(message, msg.Heartbeat):
+            is_retry = turn.is_heartbeat or self.last_request is None
+            self.is_pipelined = self.is_waiting and not is_retry
+            self.is_heartbeat = turn.is_heartbeat and not getattr(message, "entries", ())
+            self.last_request, self.is_waiting, self.rejected = message, True, None
+
+    def was_lossless(self, turn: ObservedTurn, peer: str) -> bool:
+        """Return whether the member has answered since the last heartbeat, and all messages between them arrived."""
+        if self.round_start is None:
+            return False
+        requests = turn.history.sent_since(self.round_start, turn.server, peer)
+        earlier = [sent for sent in requests if sent.at.position < turn.at.position]
+        responses = list(turn.history.sent_since(self.round_start, peer, turn.server))
+        return bool(responses) and all(sent.is_handled for sent in (*earlier, *responses))
+
+    def progress_of(self, turn: ObservedTurn, peer: str) -> object:
+        """Return a value that changes as the member catches up; None if it is not behind, or is busy by itself."""
+        leader, follower = turn.before, turn.history.views[peer]
+        is_behind = follower.log_position != leader.log_position or follower.state.commit < leader.state.commit
+        is_busy = follower.pending or follower.applied < follower.state.commit or follower.was_removed(peer)
+        if is_busy or not is_behind:
+            return None
+        probed = getattr(self.last_request, "prev_index", None)
+        known = self.acknowledged, (leader.state.match or {}).get(peer)
+        return follower.state, follower.last_term, turn.history.started[peer], known, probed
+
+
+@dataclass
+class OwedRead:
+    """A read that a leader has got.
+
+    Attributes:
+        arrival: The position of the turn in which it has reached the leader.
+        kind: "early" if the leader had not committed an entry of its term, "late" if the read is from an older term.
+        round_start: The position of the heartbeat that began the present round.
+        rounds: The earlier rounds that a quorum has answered.
+    """
+
+    request: TrackedRequest
+    arrival: int
+    kind: Literal["usual", "early", "late"]
+    round_start: int | None = None
+    rounds: int = 0
+
+    def is_settled(self, turn: ObservedTurn) -> bool:
+        return self.request.event.value in turn.history.settled
+
+    def ends_round(self, answered: RunTime | None) -> bool:
+        """Return whether a quorum has answered the present round. See `TermInOffice.answered_by_quorum`."""
+        return self.round_start is not None and answered is not None and answered.position >= self.round_start
+
+    def is_overdue(self, turn: ObservedTurn, answered: RunTime | None) -> bool:
+        is_last_round = turn.is_heartbeat and self.rounds >= READ_ROUNDS - 1
+        if not (is_last_round and self.ends_round(answered) and turn.before.is_idle):
+            return False
+        reader = self.request.event.server
+        return reader == turn.server if self.request.position == self.arrival else self._has_reached(turn, reader)
+
+    def _has_reached(self, turn: ObservedTurn, reader: str) -> bool:
+        """Return whether the server that has forwarded the read has all that it needs, and no reason to forget it."""
+        history = turn.history
+        view = history.views[reader]
+        is_undisturbed = history.started[reader] < self.request.position and history.campaigned[reader] < self.arrival
+        is_following = view.term == turn.before.term and turn.before.is_member(reader) and reader not in history.down
+        is_ready = view.applied >= turn.before.state.commit and not view.pending
+        told = history.sent_since(self.arrival, turn.server, reader)
+        is_told = all(sent.is_handled for sent in told if isinstance(sent.message, msg.Other))
+        return is_undisturbed and is_following and is_ready and is_told and not view.was_removed(reader)
+
+
+@dataclass
+class OngoingTransfer:
+    """A transfer that a leader may be busy with. `target` is None unless that is certain."""
+
+    target: str | None
+    tick: int
+
+
+@dataclass
+class TermInOffice:
+    """A leader's term in office.
+
+    Attributes:
+        inherited: The last index of its log before it was elected. All later entries are of its term.
+        was_asked_to_transfer: Whether a transfer may have begun in this term, even if it is over.
+        targets: The servers for which the leader may have been asked to step aside.
+        invited: The servers that it was asked to add.
+        is_preparing_change: Whether it has sent entries to an invited server that is no member yet.
+        may_know_newer_term: Whether it has received a message of a newer term, and stayed in office.
+        has_timed_out: Whether a request has let an election timeout pass in this term, which ends any lease.
+    """
+
+    inherited: int
+    links: dict[str, MemberLink] = field(default_factory=dict)
+    reads: list[OwedRead] = field(default_factory=list)
+    transfer: OngoingTransfer | None = None
+    was_asked_to_transfer: bool = False
+    targets: set[str] = field(default_factory=set)
+    invited: set[str] = field(default_factory=set)
+    is_preparing_change: bool = False
+    may_know_newer_term: bool = False
+    has_timed_out: bool = False
+
+    def has_committed(self, leader: ReportedServer) -> bool:
+        """Return whether the leader has committed an entry of its own term."""
+        return leader.state.commit > self.inherited
+
+    def match_index(self, leader: ReportedServer, peer: str) -> int:
+        link = self.links.get(peer)
+        return max(link.acknowledged if link else 0, (leader.state.match or {}).get(peer, 0))
+
+    def answered_by_quorum(self, turn: ObservedTurn) -> RunTime | None:
+        """Return the latest moment such that a quorum has accepted messages that were sent then or later."""
+        answers = [(link.answered, peer) for peer, link in self.links.items() if link.answered]
+        servers = set()
+        for moment, server in [(turn.at, turn.server), *sorted(answers, reverse=True)]:
+            servers.add(server)
+            if turn.before.is_quorum(servers) and turn.after.is_quorum(servers):
+                return moment
+        return None
+
+    def has_lease(self, turn: ObservedTurn) -> bool:
+        """Return whether the leader has no reason to doubt its quorum. Otherwise, it may refuse requests."""
+        clock = turn.history.clock
+        if clock is None:
+            return not self.has_timed_out or self.answered_by_quorum(turn) is not None
+        answered = self.answered_by_quorum(turn)
+        # A lease may be somewhat shorter than the election timeout.
+        lease_ticks = max(clock.heartbeat_ticks, clock.min_election_ticks // 2)
+        return answered is not None and turn.at.tick - answered.tick <= lease_ticks
+
+    def note(self, turn: ObservedTurn) -> None:
+        if turn.stays_leader:
+            self._note_rounds(turn)
+            self._note_input(turn)
+        self._note_members(turn)
+        for message in turn.sends:
+            if isinstance(message, FROM_LEADER) and message.term == turn.after.term:
+                self.is_preparing_change |= message.to in self.invited and not turn.after.is_member(message.to)
+                if message.to in self.links:
+                    self.links[message.to].note_sent(message, turn)
+        if not turn.is_clear:
+            self._excuse(turn)
+
+    def _note_rounds(self, turn: ObservedTurn) -> None:
+        answered = self.answered_by_quorum(turn) if self.reads else None
+        self.reads = [read for read in self.reads if not (read.is_settled(turn) or read.is_overdue(turn, answered))]
+        if not turn.is_heartbeat:
+            return
+        for read in self.reads:
+            read.rounds += read.ends_round(answered)
+            read.round_start = turn.at.position
+        for peer, link in self.links.items():
+            link.silent_heartbeats += 1
+            if turn.begins_round_for(peer):
+                progress = link.progress_of(turn, peer)
+                is_stuck = progress is not None and progress == link.progress and link.was_lossless(turn, peer)
+                link.stuck_rounds = link.stuck_rounds + 1 if is_stuck else 0
+                link.round_start, link.progress = turn.at.position, progress
+
+    def _note_input(self, turn: ObservedTurn) -> None:
+        if turn.received:
+            self.may_know_newer_term |= turn.message.term > turn.before.term and turn.input is not msg.PreVote
+            if link := self.links.get(turn.message.sender):
+                link.heard_tick = turn.at.tick
+                if turn.is_clear and isinstance(turn.message, TO_LEADER) and turn.message.term == turn.after.term:
+                    link.note_response(turn)
+        if turn.event.do in ("timeout", "check_quorum"):
+            self.has_timed_out = True
+            for link in self.links.values():
+                link.answered = None
+        if turn.event.do in ("change", "change_voters") and turn.event.to != "removed":
+            self.invited.update(filter(None, (turn.event.member, *turn.event.add)))
+        request = turn.request
+        if request and request.event.do == "read" and turn.is_clear and not turn.is_repeated:
+            self._note_read(turn, request)
+        self._note_transfer(turn)
+
+    def _note_read(self, turn: ObservedTurn, request: TrackedRequest) -> None:
+        if turn.is_steady_voter(turn.server) and turn.before.is_member(request.event.server) and not self.transfer:
+            read = OwedRead(request, turn.at.position, "usual" if self.has_committed(turn.before) else "early")
+            if request.term < turn.before.term:
+                read.kind = "late"
+            if read.kind != "late" or self.has_committed(turn.before):
+                self.reads.append(read)
+
+    def _note_transfer(self, turn: ObservedTurn) -> None:
+        clock, targets = turn.history.clock, turn.transfer_targets
+        if transfer := self.transfer:
+            has_expired = clock and turn.at.tick - transfer.tick > TRANSFER_TIMEOUTS * clock.max_election_ticks
+            may_have_expired = clock and turn.at.tick - transfer.tick >= clock.min_election_ticks - 1
+            if turn.is_clear and (has_expired or turn.event.do == "timeout"):
+                self.transfer = None
+            elif may_have_expired or turn.event.do == "check_quorum" or not turn.after.is_voter(transfer.target or ""):
+                transfer.target = None
+        if any(map(turn.before.may_be_voter, targets)) or (targets and not turn.is_clear):
+            is_certain = turn.is_clear and turn.event.do == "transfer" and not (self.transfer or turn.refused)
+            is_possible = targets[0] != turn.server and turn.before.is_voter(targets[0])
+            self.transfer = OngoingTransfer(targets[0] if is_certain and is_possible else None, turn.at.tick)
+            self.was_asked_to_transfer = True
+            for link in self.links.values():  # a transfer may restart the timer of the quorum check
+                link.heard_tick = turn.at.tick
+        self.targets.update(targets)
+
+    def _note_members(self, turn: ObservedTurn) -> None:
+        leader = turn.after
+        if not self.links or leader.configurations != turn.before.configurations:
+            members = filter(leader.is_member, turn.others)
+            self.links = {peer: self.links.get(peer) or MemberLink(turn.at, turn.at.tick) for peer in members}
+            for link in self.links.values():  # a library may count the members of a new configuration as active
+                link.heard_tick = turn.at.tick
+            if all(map(leader.is_member, self.invited)):
+                self.invited.clear()
+                self.is_preparing_change = False
+
+    def _excuse(self, turn: ObservedTurn) -> None:
+        """Restart all deadlines, because the leader may have been waiting for its disk."""
+        for link in self.links.values():
+            link.last_sent, link.heard_tick, link.is_waiting = turn.at, turn.at.tick, True
+            link.last_request = link.rejected = link.round_start = None
+            link.silent_heartbeats = link.stuck_rounds = 0
+        for read in self.reads:
+            read.round_start, read.rounds = None, 0
+        if self.transfer:
+            self.transfer = OngoingTransfer(None, turn.at.tick)

@@ -1,0 +1,159 @@
+"""A *turn* is one input of a server with everything that follows from it there. Duties are rules about turns.
+
+With pending writes, a turn lasts until the disk has caught up, because a server may hold back its messages until then.
+A turn is *clear* if its effects are known to belong to its input. No duty falls due in any other turn: when a second
+input arrives before the disk has caught up, when the server crashes, or when the adapter may have dropped the input.
+"""
+
+from dataclasses import dataclass, field
+
+from raftproof.adapter.duties.history import (
+    FROM_LEADER,
+    VOTE_REQUESTS,
+    RunHistory,
+    RunTime,
+    SentMessage,
+    TrackedRequest,
+)
+from raftproof.adapter.duties.views import ReportedServer
+from raftproof.adapter.protocol import ClusterEvent, EventKind
+from raftproof.oracle import steps as msg
+
+Input = EventKind | type[msg.Message]
+"""A request other than "deliver", or the type of a delivered message."""
+
+
+@dataclass
+class ObservedTurn:
+    """An input, and its effects.
+
+    Attributes:
+        at: When the turn began. The tick of a turn is counted already.
+        received: The delivered message.
+        is_repeated: Whether that message has been delivered before.
+        refused: The clients' requests that the server has refused in this turn.
+    """
+
+    event: ClusterEvent
+    at: RunTime
+    received: SentMessage | None
+    is_repeated: bool
+    is_clear: bool
+    history: RunHistory
+    before: ReportedServer
+    after: ReportedServer
+    sends: list[msg.Message] = field(default_factory=list)
+    refused: list[str] = field(default_factory=list)
+
+    @property
+    def server(self) -> str:
+        return self.event.server
+
+    @property
+    def input(self) -> Input:
+        return type(self.received.message) if self.received else self.event.do
+
+    @property
+    def delivery(self) -> SentMessage:
+        """The record of the delivered message, for a duty whose inputs are all messages."""
+        assert self.received is not None
+        return self.received
+
+    @property
+    def message(self) -> msg.Message:
+        return self.delivery.message
+
+    @property
+    def sender(self) -> str | None:
+        return self.received.message.sender if self.received else None
+
+    @property
+    def others(self) -> list[str]:
+        return [server for server in self.history.views if server != self.server]
+
+    @property
+    def request(self) -> TrackedRequest | None:
+        """The write, read or transfer that the server gets: from a client, or forwarded by another server."""
+        if self.event.do in ("propose", "read", "transfer"):
+            return TrackedRequest(self.event, self.at.position, self.before.term)
+        return self.received.request if self.received else None
+
+    @property
+    def answered_request(self) -> SentMessage | None:
+        """The request that the delivered message answers, unless the server may have given up waiting for it."""
+        request = self.received.cause if self.received and not self.is_repeated else None
+        if request is None or request.at.position < self.history.timed_out[self.server]:
+            return None
+        return request if request.message.term == self.before.term else None
+
+    @property
+    def is_answer_in_order(self) -> bool:
+        """Whether the message answers the only request of this term that its sender has not answered yet.
+
+        A library that makes remote calls may ignore any other response, or keep it until the earlier calls have ended.
+        """
+        if self.answered_request is None:
+            return False
+        history, peer = self.history, self.message.sender
+        since = history.started[self.server]
+        answered = {sent.cause for sent in history.sent_since(since, peer, self.server) if sent.is_handled}
+        kinds = FROM_LEADER if self.before.role == "leader" else VOTE_REQUESTS
+        unanswered = [
+            sent
+            for sent in history.sent_since(since, self.server, peer)
+            if isinstance(sent.message, kinds) and sent.message.term == self.before.term
+            if sent.at.position < self.at.position and sent not in answered
+        ]
+        return unanswered == [self.answered_request]
+
+    @property
+    def begins_campaign(self) -> bool:
+        """Whether the server asks for votes or pre-votes, or elects itself."""
+        has_own_term = self.after.role != "follower" and self.after.term > self.before.term
+        return has_own_term or any(isinstance(message, VOTE_REQUESTS) for message in self.sends)
+
+    @property
+    def stays_leader(self) -> bool:
+        return self.before.role == self.after.role == "leader" and self.before.term == self.after.term
+
+    @property
+    def is_elected(self) -> bool:
+        return self.after.role == "leader" and not self.stays_leader
+
+    @property
+    def may_be_sole_voter(self) -> bool:
+        """Whether the server may be a quorum by itself, and so needs no pre-votes and no election timeout."""
+        return self.before.may_be_quorum({self.server}) or self.after.may_be_quorum({self.server})
+
+    @property
+    def appends(self) -> bool:
+        return self.after.state.last > self.before.state.last
+
+    @property
+    def replicates_to(self) -> set[str]:
+        """The servers to which the server sends entries, a snapshot or a heartbeat."""
+        return {message.to for message in self.sends if isinstance(message, FROM_LEADER)}
+
+    @property
+    def is_heartbeat(self) -> bool:
+        """Whether a leader's heartbeat timer expires."""
+        return self.event.do == "heartbeat" or (self.event.do == "tick" and bool(self.replicates_to))
+
+    @property
+    def transfer_targets(self) -> list[str]:
+        """The servers to which the input may ask for a transfer."""
+        if self.request and self.request.event.do == "transfer":
+            return [self.request.event.member or ""]
+        may_be_forwarded = self.input is msg.Other and not self.delivery.is_explained and self.history.has_transfers
+        return self.others if may_be_forwarded else []
+
+    def begins_round_for(self, peer: str) -> bool:
+        """Return whether a leader's heartbeat timer for a member expires. With ticks, each member may have its own."""
+        return self.event.do == "heartbeat" or (self.event.do == "tick" and peer in self.replicates_to)
+
+    def sends_to(self, server: str | None, kinds: type | tuple[type, ...] = msg.MessageBase) -> bool:
+        return any(message.to == server and isinstance(message, kinds) for message in self.sends)
+
+    def is_steady_voter(self, server: str) -> bool:
+        """Return whether a server is a voter both before and after the turn."""
+        return self.before.is_voter(server) and self.after.is_voter(server)

@@ -1,0 +1,103 @@
+"""What the steps of a server have shown of its present state, and which members it may be using."""
+
+from collections.abc import Collection, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from raftproof.oracle.steps import TraceConfiguration, TracedEntry, TraceState
+
+Changes = tuple[tuple[int, TraceConfiguration], ...]
+"""The configurations of a log with their indexes, beginning with the initial members at index 0."""
+
+
+class ReportedServer(NamedTuple):
+    """A server between two turns.
+
+    Libraries begin to use a configuration when it is appended, committed or applied. So a server may be using any of
+    `configurations`, and a question about members has two forms: `is_...` holds in all of them, `may_be_...` in some.
+
+    Attributes:
+        last_term: The term of the last entry.
+        applied: The number of entries in the state machine; the commit index if the adapter does not report them.
+        pending: The number of incomplete writes to its disk.
+    """
+
+    name: str
+    state: TraceState
+    last_term: int
+    applied: int
+    pending: int
+    changes: Changes
+    configurations: tuple[TraceConfiguration, ...]
+
+    @property
+    def term(self) -> int:
+        return self.state.term
+
+    @property
+    def role(self) -> str:
+        return self.state.role
+
+    @property
+    def log_position(self) -> tuple[int, int]:
+        """The term and the index of the last entry, by which Raft compares logs (section 5.4.1)."""
+        return self.last_term, self.state.last
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether all its entries are committed and applied."""
+        return self.state.last == self.state.commit == self.applied
+
+    @property
+    def may_campaign(self) -> bool:
+        """Whether it surely may. Many libraries do not campaign until a committed membership change is applied."""
+        return self.is_voter(self.name) and not self.has_change_in(self.applied, self.state.commit)
+
+    def has_change_in(self, after: int, up_to: int) -> bool:
+        """Return whether a membership change is among the entries in a range of indexes."""
+        return any(after < index <= up_to for index, _ in self.changes)
+
+    def is_voter(self, server: str) -> bool:
+        """Return whether a server is a voter, and not one that joint consensus is about to remove."""
+        return all(server in members.voters for members in self.configurations)
+
+    def may_be_voter(self, server: str) -> bool:
+        return any(members.is_voter(server) for members in self.configurations)
+
+    def is_learner(self, server: str) -> bool:
+        return all(server in members.learners and not members.is_voter(server) for members in self.configurations)
+
+    def is_member(self, server: str) -> bool:
+        return all(is_listed(server, members) for members in self.configurations)
+
+    def is_unknown(self, server: str) -> bool:
+        """Return whether no configuration of its log names a server."""
+        return not any(is_listed(server, members) for _, members in self.changes)
+
+    def is_quorum(self, servers: Collection[str]) -> bool:
+        return all(members.is_quorum(frozenset(servers)) for members in self.configurations)
+
+    def may_be_quorum(self, servers: Collection[str]) -> bool:
+        return any(members.is_quorum(frozenset(servers)) for members in self.configurations)
+
+    def was_removed(self, server: str) -> bool:
+        """Return whether any entry of its log removes a server, even if a later one adds it again."""
+        return any(
+            is_listed(server, old) and not is_listed(server, new) for (_, old), (_, new) in pairwise(self.changes)
+        )
+
+
+def is_listed(server: str, members: TraceConfiguration) -> bool:
+    return members.is_voter(server) or server in members.learners
+
+
+def view_of(
+    name: str, state: TraceState, log: Sequence[TracedEntry], applied: int, pending: int, first: TraceConfiguration
+) -> ReportedServer:
+    """Return the view of a server. `first` is the cluster's initial configuration."""
+    changes = ((0, first), *[(index, entry.configuration) for index, entry in enumerate(log, 1) if entry.configuration])
+    oldest = sum(index <= applied for index, _ in changes) - 1
+    configurations = tuple(members for _, members in changes[oldest:])
+    if state.configuration is not None and state.configuration not in configurations:
+        configurations += (state.configuration,)
+    return ReportedServer(name, state, log[-1].term if log else 0, applied, pending, changes, configurations)
