@@ -68,12 +68,15 @@ def violation_text(violation: Violation) -> str:
 class Deviation:
     """Events in which one guard of the specification is false, although no property of Raft is violated.
 
+    A server that is driven through an adapter can also deviate by neglecting a duty.
+
     Attributes:
         first: The first of these events.
-        guard: The name of the false guard, as `--allow` takes it.
+        guard: The name of the false guard or the neglected duty, as `--allow` takes it.
         is_unsafe: Whether the proof of Raft's safety needs this guard.
         count: The number of these events.
         is_allowed: Whether the caller accepts them.
+        is_neglect: Whether `guard` is the name of a duty.
     """
 
     first: Violation
@@ -81,6 +84,7 @@ class Deviation:
     is_unsafe: bool
     count: int = 1
     is_allowed: bool = False
+    is_neglect: bool = False
 
     def __str__(self) -> str:
         return "\n".join(self.lines())
@@ -88,12 +92,15 @@ class Deviation:
     def lines(self) -> Iterator[str]:
         """Yield how often the deviation occurred, its first event, and the reason."""
         first = self.first
-        kind = "unsafe" if self.is_unsafe else "harmless"
+        kind = "neglected duty" if self.is_neglect else "unsafe" if self.is_unsafe else "harmless"
         allowed = ", allowed" if self.is_allowed else ""
         times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
         yield f"{self.guard} ({kind}{allowed}) occurred {times} {first.where}:"
         yield f"  {first.event}"
-        yield f"  {deviation_text(first, 'The server' if unmet_requirement(first) else 'This')}"
+        if self.is_neglect:
+            yield f"  {first.reason[:1].upper()}{first.reason[1:]}."
+        else:
+            yield f"  {deviation_text(first, 'The server' if unmet_requirement(first) else 'This')}"
 
 
 @dataclass(frozen=True)

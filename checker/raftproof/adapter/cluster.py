@@ -7,6 +7,10 @@ from msgspec.structs import replace
 
 from raftproof.adapter.clocks import DriftingClocks, TimerKind, infer_timer
 from raftproof.adapter.descriptions import describe_event
+from raftproof.adapter.duties.catalogue import DUTIES
+from raftproof.adapter.duties.history import RunHistory
+from raftproof.adapter.duties.monitor import DutyMonitor, Neglect
+from raftproof.adapter.duties.views import ReportedServer, view_of
 from raftproof.adapter.network import SentMessages
 from raftproof.adapter.protocol import (
     BEGIN,
@@ -37,7 +41,10 @@ from raftproof.oracle.trace.validator import TraceValidator, without_id
 from raftspec import properties
 
 Checks = Literal["specification", "properties", "nothing"]
-"""What each step is compared with. "specification" includes the safety properties, which alone are much faster."""
+"""What each step is compared with. "specification" includes the safety properties, which alone are much faster.
+
+Both include the duties.
+"""
 
 
 NEW_SERVER = TraceState(term=0, vote=None, role="follower", commit=0, last=0)
@@ -109,6 +116,8 @@ class AdapterCluster:
         steps: All reported steps.
         requests: All requests to the adapter.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
+        promises: The optional duties that the adapter has promised for this run.
+        duties: Checks and counts what the servers must do. Each neglect is also among the deviations of its event.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
     """
@@ -153,6 +162,7 @@ class AdapterCluster:
         self.violation: Violation | None = None
         self.abandoned_because = ""
         self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
+        self._first_configuration = TraceConfiguration(frozenset(setup.members))
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
         self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else {"tick"}
@@ -160,6 +170,13 @@ class AdapterCluster:
         self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
+        self.promises = frozenset(response.promises)
+        if unknown := sorted(self.promises - DUTIES.keys()):
+            advice = "`raftproof docs reference/duties` lists them"
+            raise AdapterError(f"{adapter.name} promises {unknown[0]!r}: expected the name of a duty; {advice}")
+        can = {*response.can, "change"}  # an adapter need not declare that
+        self.duties = DutyMonitor(RunHistory(setup.options, can, response.clock), self.promises)
+        self.duties.begin({server: self._view_of(server) for server in self.servers}, self.start.steps)
 
     # Observations
 
@@ -167,6 +184,12 @@ class AdapterCluster:
     def events(self) -> list[ClusterEvent]:
         """The events executed so far, which form a schedule that reproduces the run."""
         return [executed.event for executed in self.executed]
+
+    @property
+    def deviations(self) -> dict[str, Deviation]:
+        """The first deviation from each guard and each duty."""
+        found = (each for neglect in self.duties.neglects for each in self.executed[neglect.position].deviations)
+        return {deviation.guard: deviation for deviation in reversed(list(found))} | self.validator.deviations
 
     @property
     def next_number(self) -> int:
@@ -191,7 +214,7 @@ class AdapterCluster:
 
     def configurations(self, log: Sequence[TracedEntry], since: int = 0) -> list[TraceConfiguration]:
         """Return the membership configurations of `log` in order, starting with the one in effect at index `since`."""
-        found = [TraceConfiguration(frozenset(self.setup.members))]
+        found = [self._first_configuration]
         for index, entry in enumerate(log, 1):
             if entry.configuration is not None:
                 found = [entry.configuration] if index <= since else [*found, entry.configuration]
@@ -308,7 +331,23 @@ class AdapterCluster:
         if event.crash_after is not None:
             self.crashed.add(event.server)
             self.clocks.stop(event.server)
-        self._record(self.executed[-1], response.steps)
+        executed = self.executed[-1]
+        self._record(executed, response.steps)
+        if self._is_judged and self.violation is None:
+            neglects = self.duties.observe(event, message, response.steps, self._view_of(event.server))
+            executed.deviations.extend(map(self.deviation_of, neglects))
+
+    def _view_of(self, server: str) -> ReportedServer:
+        state = self.states[server]
+        applied = self.applied[server] if "applied" in self.can else state.commit
+        return view_of(server, state, self.logs[server], applied, self.pending[server], self._first_configuration)
+
+    def deviation_of(self, neglect: Neglect) -> Deviation:
+        executed = self.executed[neglect.position]
+        event = describe_event(executed.event, executed.message)
+        steps = len(self.steps) - sum(len(later.steps) for later in self.executed[neglect.position + 1 :])
+        first = Violation(f"step {steps:,}", event, neglect.duty.name, str(neglect), executed.before.described())
+        return Deviation(first, neglect.duty.name, is_unsafe=False, is_neglect=True)
 
     def _note_request(self, event: ClusterEvent) -> None:
         """Keep the results of a request that its steps do not show."""

@@ -21,6 +21,28 @@ from raftproof.raft.rules import variant_name, variant_named, variant_text
 BATCH = 2
 """Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
 
+PROMISES = (
+    "vote-as-a-learner",
+    "vote-for-an-unknown-server",
+    "answer-an-old-leader",
+    "answer-an-old-candidate",
+    "wait-after-a-vote",
+    "step-down-when-removed",
+    "follow-an-unknown-leader",
+    "announce-the-election",
+    "begin-with-a-no-op",
+    "send-entries-at-once",
+    "send-commits-at-once",
+    "send-committed-changes-at-once",
+    "pipeline-writes",
+    "append-or-refuse-writes",
+    "forward-writes",
+    "forward-reads",
+    "serve-early-reads",
+    "serve-late-reads",
+)
+"""The optional duties of the core. It leaves transfers to a driver, and uses a configuration before it is applied."""
+
 # The kit looks at the whole log after each step.
 entry_record = lru_cache(10_000)(trace.entry_record)
 configuration_record = lru_cache(1_000)(trace.configuration_record)
@@ -42,6 +64,9 @@ class ReferenceServer(Server):
             len(host.first_members), host.batch or BATCH, spares=len(host.spares), pre_vote=host.pre_vote
         )
         self.disk = core.DurableState()
+
+    def promises(self) -> Sequence[str]:
+        return PROMISES
 
     # Inputs
 
@@ -67,6 +92,8 @@ class ReferenceServer(Server):
         self._step(core.HeartbeatTimeout())
 
     def propose(self, value: str) -> None:
+        if self.server.leader_id is None:
+            self.host.refuse(value)
         self._step(core.ClientRequest(value.encode()))
 
     def receive(self, sender: str, message: core.Message) -> None:

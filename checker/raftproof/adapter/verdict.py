@@ -9,13 +9,15 @@ from raftproof.adapter import recovery
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.gaps import CodeCoverage
 from raftproof.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
+from raftproof.adapter.duties.catalogue import DUTIES
+from raftproof.adapter.duties.monitor import DutyCounts
 from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.adapter.suite.batches import BatchResult
-from raftproof.adapter.suite.parts import ExplorationPart, RandomPart, ScriptPart, SuitePart
+from raftproof.adapter.suite.parts import ExplorationPart, ProbePart, RandomPart, ScriptPart, SuitePart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
 from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
@@ -73,6 +75,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` steps were
             checked against the specification and the safety properties; `queue_steps[False]` steps, only for safety.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
+        duty_counts: How often each duty fell due, by its name, whether it applied to the run, and whether it was met.
+            A duty does not apply if the adapter has not promised it, or lacks the capability that implies it.
+        idle_duties: The duties that apply to the adapter, but never fell due, and so were not tested.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
         is_vacuous: True if you selected a single search with the `explore` argument, and that search never reached the
@@ -89,6 +94,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     code_coverage: CodeCoverage | None = None
     queue_steps: Mapping[bool, int] = field(default_factory=Counter)
     deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
+    duty_counts: DutyCounts = field(default_factory=Counter)
+    idle_duties: tuple[str, ...] = ()
     baseline: tuple[BaselineEntry, ...] = ()
     adapter_errors: tuple[str, ...] = ()
     is_vacuous: bool = False
@@ -111,6 +118,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         for guard, example in result.examples.items():
             examples.setdefault(guard, example)  # the report says "first in ...", so keep the earliest
     inputs: InputCounts = sum((result.inputs for result in results), Counter())
+    duty_counts: DutyCounts = sum((result.duties for result in results), Counter())
     judgement = AdapterJudgement(
         subject=suite.capabilities.library,
         checked=sum(result.steps for result in results),
@@ -133,6 +141,8 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         statistics=dict(sum((result.statistics for result in results), Counter())),
         queue_steps=sum((result.queue_steps for result in results), Counter()),
         deviation_counts=dict(counts),
+        duty_counts=duty_counts,
+        idle_duties=idle_duties(suite, duty_counts),
         baseline=plan.baseline,
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )
@@ -174,6 +184,8 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
         yield f"no run had {listed(untested, 'or')}"
     if judgement.unseen_inputs:
         yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
+    if judgement.idle_duties:
+        yield f"{counted(len(judgement.idle_duties), 'duty', 'duties')} never fell due"
     if unfinished := {str(result.part) for result in suite.results if result.left_out}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
     complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}
@@ -211,6 +223,8 @@ def cluster_sizes(results: Sequence[BatchResult]) -> Iterator[int]:
     for result in results:
         if result.runs and isinstance(result.part, ScriptPart | RandomPart):
             yield len(result.part.setup.members)
+        elif result.runs and isinstance(result.part, ProbePart):
+            yield from (probe.members for probe in result.part.probes[: result.runs])
 
 
 def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
@@ -219,6 +233,15 @@ def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput
     # The self-check draws nothing, and the inputs of a single exploration are defined by its bounds.
     has_drawn = bool(inputs) and suite.plan.single is None
     return tuple(input for input in unseen if has_drawn or input.reason in ("not declared", "unsupported"))
+
+
+def idle_duties(suite: AdapterSuite, counts: DutyCounts) -> tuple[str, ...]:
+    if not any(result.runs for result in suite.results):
+        return ()
+    promises = {promise for result in suite.results for promise in result.promises}
+    due = {name for name, applies, _ in counts if applies}
+    applying = (name for name, duty in DUTIES.items() if duty.applies(suite.capabilities.can, promises))
+    return tuple(name for name in applying if name not in due)
 
 
 def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
@@ -281,7 +304,7 @@ def method_of(part: SuitePart) -> Method | None:
         return "ticks" if part.method == "ticks" else "random"
     if isinstance(part, ExplorationPart):
         return "explorations"
-    return "scripts" if isinstance(part, ScriptPart) else None
+    return "scripts" if isinstance(part, ScriptPart | ProbePart) else None
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:

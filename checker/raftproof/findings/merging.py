@@ -62,11 +62,18 @@ class Finding(Generic[R]):
         return any(cause.deviation.is_unsafe for cause in self.main.causes if cause.deviation.guard == self.rule)
 
     @property
+    def is_neglect(self) -> bool:
+        """For a deviation: whether it is a neglected duty."""
+        return any(cause.deviation.is_neglect for cause in self.main.causes if cause.deviation.guard == self.rule)
+
+    @property
     def rule(self) -> str:
         return self.main.symptom.rule
 
     @property
     def title(self) -> str:
+        if self.is_neglect:
+            return f"neglected duty: {self.rule}"
         if self.kind == "deviation":
             return f"{'unsafe' if self.is_unsafe else 'harmless'} deviation: {self.rule}"
         if self.kind == "adapter":
@@ -100,8 +107,10 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
             # A deviation that only appears with or after another one is probably its effect.
             owners[guard] = next((owners[other] for other in (guard, *sorted(each.guards)) if other in owners), guard)
             groups[owners[guard]].append(each)
+        elif Finding(each).is_neglect:  # under other circumstances, it may be another bug
+            groups[owners[guard]].append(each)
     findings = [finding_of(group, key) for key, group in groups.items()]
-    return sorted(findings, key=lambda each: (severity(each.main)[0], each.kind == "deviation" and not each.is_unsafe))
+    return sorted(findings, key=lambda each: (severity(each.main)[0], not each.is_unsafe, not each.is_neglect))
 
 
 def severity(reproduction: AnyReproduction) -> tuple[int, bool, int, int]:

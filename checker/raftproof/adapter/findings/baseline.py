@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from raftproof.adapter.cluster import Executed, request_name
+from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
 from raftproof.findings.symptoms import DeviationKind, MessageTerm
@@ -20,6 +21,13 @@ HEADING = """\
 # Deviations from the specification that `raftproof judge adapter --baseline FILE` accepts.
 # Review each entry, and give its reason. An entry without role, input or message_term accepts more.
 """
+
+REMARKS = {"unsafe": "  # unsafe: the proof needs this guard", "neglected duty": "  # a neglected duty"}
+
+
+def severity_of(name: str) -> str:
+    """Return what it means to accept deviations from a guard or a duty."""
+    return "neglected duty" if name in DUTIES else "unsafe" if GUARDS[name].is_needed else "harmless"
 
 
 def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
@@ -56,8 +64,10 @@ def is_accepted(kind: DeviationKind, baseline: Iterable[BaselineEntry]) -> bool:
 
 
 def entries_for(allow: Collection[str]) -> list[BaselineEntry]:
-    """Return entries that accept whole guards. Raises UsageError for an unknown name."""
-    return [BaselineEntry(guard) for guard in sorted(allowed_guards(allow))]
+    """Return entries that accept whole guards and duties. Raises UsageError for an unknown name."""
+    names = {allow} if isinstance(allow, str) else set(allow)
+    guards = allowed_guards(sorted(names - DUTIES.keys()), other_names=DUTIES)
+    return [BaselineEntry(name) for name in sorted(guards | (names & DUTIES.keys()))]
 
 
 def read_baseline(path: Path) -> tuple[BaselineEntry, ...]:
@@ -67,9 +77,9 @@ def read_baseline(path: Path) -> tuple[BaselineEntry, ...]:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise FormatError(str(path), 0, f"invalid baseline: {error}") from error
     for number, entry in enumerate(entries, 1):
-        if entry.guard not in GUARDS:
+        if entry.guard not in GUARDS and entry.guard not in DUTIES:
             try:
-                allowed_guards([entry.guard])
+                entries_for([entry.guard])
             except UsageError as error:
                 raise FormatError(str(path), 0, f"entry {number}: {error}") from error
             raise FormatError(str(path), 0, f"entry {number}: expected the name of one guard, not {entry.guard!r}")
@@ -80,9 +90,10 @@ def extend_baseline(path: Path, kinds: Iterable[DeviationKind]) -> int:
     """Append an entry for each kind that a file does not accept yet; return their number. The file need not exist."""
     known = read_baseline(path) if path.is_file() else ()
     text = read_file(path).decode() if path.is_file() else HEADING
-    new = [kind for kind in sorted(kinds) if kind.guard in GUARDS and not is_accepted(kind, known)]
+    named = [kind for kind in sorted(kinds) if kind.guard in GUARDS or kind.guard in DUTIES]
+    new = [kind for kind in named if not is_accepted(kind, known)]
     for kind in new:
-        remark = "  # unsafe: the proof needs this guard" if GUARDS[kind.guard].is_needed else ""
+        remark = REMARKS.get(severity_of(kind.guard), "")
         lines = [f'{name} = "{value}"' for name, value in kind._asdict().items()]
         text += "\n".join(["", f"[[accept]]{remark}", *lines, 'reason = ""', ""])
     write_file(path, text)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
 from raftproof.adapter.descriptions import EVENT_WORDS, describe_input, describe_result, entries_text
+from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import deviation_kind
 from raftproof.adapter.findings.causes import causes_of, circumstances_of, deviating_steps
 from raftproof.adapter.findings.saved import FailedRequest, SavedSchedule, saved_schedule
@@ -54,7 +55,8 @@ class Reproduction:
     Attributes:
         violation: The violated property; for a deviation, the false guard.
         causes: The deviations that a safety violation needs. For other faults, the unsafe ones before it, which may
-            have nothing to do with it; for a deviation, also those of its step.
+            have nothing to do with it; for a deviation, also those of its step; for a standstill, also the neglected
+            duty that explains it.
         needs: The unusual circumstances of the schedule, such as "a restart".
         requests: Each request and its result in words. For a standstill, those of the recovery are included.
         recovery: The positions among `requests` of the recovery's first request, and of the first that repeats.
@@ -122,7 +124,7 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
 
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
     """Yield each deviation of a run, with the number of events up to it."""
-    run = [cluster.start, *cluster.executed] if cluster.validator.deviations else []
+    run = [cluster.start, *cluster.executed] if cluster.validator.deviations or cluster.duties.neglects else []
     for request, deviation in deviating_steps(run):
         kind = deviation_kind(deviation.guard, run[request])
         yield Symptom("deviation", deviation.guard, deviation=kind), request
@@ -183,7 +185,8 @@ class ShrinkAttempts:
         if self.requests >= self.max_requests or self.must_stop():
             raise LimitReachedError
         try:
-            needs_guards = self.symptom.deviation or any(pattern.guards for pattern in self.avoided)
+            is_guard = self.symptom.deviation and self.symptom.rule not in DUTIES
+            needs_guards = is_guard or any(pattern.guards for pattern in self.avoided)
             run = replay(self.adapter, schedule, "specification" if needs_guards else "properties", self.patience)
         except END_OF_RUN:  # the adapter may not support a smaller cluster
             self.requests += 1
@@ -216,6 +219,8 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
         assert cluster.violation is not None
         violation = cluster.violation
         causes = () if symptom.kind == "adapter" else causes_of(symptom.rule, [cluster.start, *shown])
+        if standstill and (neglect := standstill.cause):
+            causes += (DeviatingStep(neglect.position + 1, cluster.deviation_of(neglect)),)
         if symptom.kind in ("panic", "adapter"):
             last = shown[-1]
             input = describe_input(last.event, last.message)

@@ -5,7 +5,7 @@ then on the schedule is fair. A recovery that does not reach its goals in far mo
 is a liveness violation, called a *standstill* in the code.
 
 `quorums` decides who must recover, `goals` defines what they must achieve, `fairness` and `ticking` deliver the
-messages and fire the timers, `resignations` finds leaders that step down needlessly, and `run` combines them.
+messages and fire the timers, `neglects` finds the neglected duty behind a failure, and `run` combines them.
 """
 
 from raftproof.adapter.recovery.fairness import NEEDED_REQUESTS

@@ -15,6 +15,7 @@ from itertools import count
 from msgspec.structs import replace
 
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.duties.history import FROM_LEADER
 from raftproof.adapter.recovery.quorums import (
     is_established,
     last_position,
@@ -37,8 +38,6 @@ leader again and again leaves it enough time in between."""
 MAX_IGNORED_MESSAGES = 6
 """A server that was once removed counts as shut down after it has ignored this many messages in a row."""
 
-FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
-
 
 class FairSchedule(ABC):
     """Delivers the messages of a recovery. A subclass decides how timers fire.
@@ -47,7 +46,6 @@ class FairSchedule(ABC):
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
         slow_timer_rounds: The rounds that must pass before every timer of the library has run out by itself.
-        disturbance: An established leader that such a timer has disturbed, and what happened.
     """
 
     needed_requests: tuple[str, ...]
@@ -57,7 +55,6 @@ class FairSchedule(ABC):
         self.down = down
         self.live: list[str] = []
         self.slow_timer_rounds = 0
-        self.disturbance: tuple[str, str] | None = None
         self._ignored_messages = dict.fromkeys(cluster.servers, 0)
 
     @abstractmethod

@@ -1,11 +1,11 @@
 """The goals of a recovery, and the client requests that test them."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
+from raftproof.adapter.duties.monitor import Neglect
 from raftproof.adapter.recovery.fairness import FairSchedule, tells_hearing
-from raftproof.adapter.recovery.quorums import last_position, members_of
+from raftproof.adapter.recovery.quorums import last_position, members_of, once_removed_servers
 
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 
@@ -23,11 +23,11 @@ PROBLEMS: dict[Goal, str] = {
 
 
 class UnmetGoal(NamedTuple):
-    """A goal of a recovery, and the server that has not reached it."""
+    """A goal of a recovery, the server that has not reached it, and the neglected duty that explains why."""
 
     goal: Goal
     server: str = ""
-    evidence: str = ""
+    cause: Neglect | None = None
 
 
 class PendingWrite(NamedTuple):
@@ -119,70 +119,25 @@ class RecoveryGoals:
         reads = {executed.event.value for executed in own if executed.event.do == "read"}
         return any(answer.read in reads for executed in own for step in executed.steps for answer in step.answers)
 
-    def try_transfer(self) -> UnmetGoal | None:
-        """Followers that ignore candidates while they hear a leader must not ignore its successor (thesis, 4.2.3)."""
-        cluster = self._cluster
-        leader = self._schedule.established_leader()
-        if leader is None or self._schedule.down or not tells_hearing(cluster) or "transfer" not in cluster.can:
-            return None
-        voters = cluster.configurations(cluster.logs[leader])[-1].voters
-        successor = next((server for server in self._schedule.live if server in voters and server != leader), None)
-        if successor is None or len(voters) < 3:  # with two, it needs the leader's own vote, which may come later
-            return None
-        self._schedule.deliver_all()
-        cluster.execute_at("transfer", leader, member=successor)
-        self._schedule.deliver_all()
-        is_waiting = cluster.states[successor].role in ("candidate", "pre-candidate")
-        return UnmetGoal("transfer", successor) if is_waiting else None
 
+def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
+    """Return the fields of a last request to a recovered leader, which makes a duty fall due that the goals do not.
 
-class HeartbeatTrial:
-    """Tests whether the heartbeats of an idle leader reach all voters."""
-
-    goal: Goal = "stability"
-    evidence = "its heartbeats reach all voters only once it has been elected again"
-
-    def succeeds(self, schedule: FairSchedule, leader: str, since: int) -> bool:
-        schedule.cluster.execute_at("heartbeat", leader)
-        return not schedule.neglected_voters(since)
-
-
-@dataclass(frozen=True)
-class ChangeTrial:
-    """Tests whether a leader still accepts a membership change."""
-
-    member: str
-    to: Literal["voter", "removed"]
-    goal: Goal = "change"
-    evidence = "it accepts the same request once it has been elected again"
-
-    def succeeds(self, schedule: FairSchedule, leader: str, since: int) -> bool:
-        cluster = schedule.cluster
-        cluster.execute_at("change", leader, member=self.member, to=self.to)
-        steps = (step for executed in cluster.executed if executed.event.number >= since for step in executed.steps)
-        return any(entry.configuration for step in steps if step.log for entry in step.log.entries)
-
-
-LeaderTrial = HeartbeatTrial | ChangeTrial
-"""A request to a recovered leader that a correct library may refuse, as long as it refuses in every term.
-
-For example, a library with an external failure detector needs no heartbeats. `succeeds` sends the request, and returns
-whether it has had its effect from the event number `since` on.
-"""
-
-
-def choose_change_trial(schedule: FairSchedule) -> ChangeTrial | None:
-    """Return a harmless change if the run has requested others, which may have left the leader blocked."""
+    This is a harmless change if the run has requested others, which may have left the leader blocked. Otherwise it is
+    a transfer, if the followers ignore candidates and so might ignore the successor.
+    """
     cluster = schedule.cluster
-    leader = schedule.established_leader()
-    requests = [event for event in cluster.events if event.do in ("change", "change_voters")]
-    if leader is None or not requests or not cluster.supports("change"):
-        return None
-    live = set(schedule.live)
-    members = members_of(cluster.configurations(cluster.logs[leader])[-1])
-    invited = {server for event in requests if event.to != "removed" for server in (event.member, *event.add) if server}
-    if not live >= members | invited:  # the leader may wait for an absent server, or protect its quorum
-        return None
-    if followers := members - {leader}:
-        return ChangeTrial(max(followers), "removed")
-    return ChangeTrial(max(live - members), "voter") if live - members else None
+    configuration = cluster.configurations(cluster.logs[leader])[-1]
+    live, members = set(schedule.live), members_of(configuration)
+    changes = [event for event in cluster.events if event.do in ("change", "change_voters")]
+    invited = {server for event in changes if event.to != "removed" for server in (event.member, *event.add) if server}
+    if changes and cluster.supports("change") and live >= members | invited:  # it may wait for an absent server
+        newcomers = live - members - once_removed_servers(cluster)
+        if len(configuration.voters) > 2 or configuration.learners:
+            return {"do": "change", "member": max(configuration.learners or members - {leader}), "to": "removed"}
+        if newcomers:
+            return {"do": "change", "member": max(newcomers), "to": "learner" if "learners" in cluster.can else "voter"}
+    # With two voters, the successor needs the leader's own vote, which may come later.
+    if not schedule.down and tells_hearing(cluster) and len(configuration.voters & live) > 2:
+        return {"do": "transfer", "member": min(configuration.voters & live - {leader})}
+    return None

@@ -1,23 +1,17 @@
 """Run a recovery, and describe it if it fails."""
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
+from raftproof.adapter.duties.leadership import READ_ROUNDS
+from raftproof.adapter.duties.monitor import Neglect
 from raftproof.adapter.recovery.fairness import FiredTimers
-from raftproof.adapter.recovery.goals import (
-    PROBLEMS,
-    Goal,
-    HeartbeatTrial,
-    LeaderTrial,
-    RecoveryGoals,
-    UnmetGoal,
-    choose_change_trial,
-)
-from raftproof.adapter.recovery.resignations import find_needless_resignation
+from raftproof.adapter.recovery.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
+from raftproof.adapter.recovery.neglects import GOALS_OF_A_LEADER, find_cause, find_disturbance
 from raftproof.adapter.recovery.ticking import RunningTimers
-from raftproof.adapter.schedules.macro_steps import campaign, commits_write, step_down
+from raftproof.adapter.schedules.macro_steps import campaign, commits_write, complete, complete_writes, step_down
 from raftproof.judgement import Violation
 from raftproof.wording import counted, listed
 from raftspec import properties
@@ -32,8 +26,11 @@ ROUNDS_PER_SERVER = 4
 MIN_UNCHANGED_ROUNDS = 4
 """With little patience, a recovery also ends after this many rounds without a change, plus one for each server."""
 
-TRIAL_ROUNDS = 2
-"""Multiplied by the patience: the rounds for which a recovered leader may fail a `LeaderTrial`."""
+INSISTING_ROUNDS = 2
+"""Multiplied by the patience: the rounds in which a request is repeated to a recovered leader that neglects it."""
+
+SETTLING_ROUNDS = READ_ROUNDS + 3
+"""The most rounds in which a recovery waits for earlier reads. The leader may first have to commit."""
 
 MAX_LOOP_EVENTS = 30
 
@@ -55,6 +52,7 @@ class Standstill(NamedTuple):
     """The range of events that repeats once the cluster is stuck."""
     unmet_goal: str
     """What failed to happen, such as "server 2 does not catch up"."""
+    cause: Neglect | None = None
 
 
 def recover(
@@ -89,84 +87,101 @@ class Recovery:
     def run(self, tests_leader: bool) -> Standstill | None:
         schedule = self._schedule
         schedule.end_faults()
+        self._settle()
         unmet = self._pursue_goals()
-        if unmet is None and tests_leader and schedule.is_recovery_owed():
+        if unmet is None and tests_leader and self._may_go_on():
             unmet = self._test_leader()
-        executed = self._cluster.executed
-        end = len(executed) if schedule.disturbance or (unmet and unmet.goal == "transfer") else None
-        if schedule.disturbance:
-            unmet = UnmetGoal("stability", *schedule.disturbance)
-        elif unmet is None and (position := find_needless_resignation(self._cluster, self._start)) is not None:
-            leader = executed[position].event.server
-            unmet = UnmetGoal("stability", leader, "it steps down although a quorum has answered it")
-            end = position + 1
+        end = None
+        if disturbance := find_disturbance(self._cluster, self._start):
+            unmet, end = disturbance
+        elif unmet and not unmet.cause:
+            unmet = unmet._replace(cause=find_cause(self._cluster, unmet.goal, schedule.live, self._start))
         return self._standstill(unmet, end) if unmet and schedule.is_recovery_owed() else None
+
+    def _may_go_on(self) -> bool:
+        return self._schedule.is_recovery_owed() and not find_disturbance(self._cluster, self._start)
+
+    def _settle(self) -> None:
+        """Let the reads that a leader has got become overdue. A new request would heal many bugs that lose one."""
+        for _ in range(SETTLING_ROUNDS):
+            leader = self._schedule.established_leader() if self._may_go_on() else None
+            if leader is None or not self._cluster.duties.has_pending_reads(leader):
+                return
+            self._schedule.run_round(is_late=False)
 
     def _pursue_goals(self) -> UnmetGoal | None:
         """Run rounds until all goals are reached or the patience ends; return the goal that is still unmet."""
         cluster = self._cluster
-        schedule = self._schedule
         changed_in_round = 0
-        while schedule.is_recovery_owed():
+        while self._may_go_on():
             self._round_starts.append(len(cluster.executed))
             unmet = self._goals.request_next()
             if unmet is None:
                 return None
             rounds = len(self._round_starts)
             is_over = rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds)
-            is_late = 2 * rounds >= self._max_rounds
-            if is_over or is_late:
-                unmet = self._blame_silence(unmet)
             changes = cluster.changes
-            if is_over or not schedule.run_round(is_late):
+            if is_over or not self._schedule.run_round(is_late=2 * rounds >= self._max_rounds):
                 return unmet
             if cluster.changes != changes:
                 changed_in_round = rounds
         return None
 
-    def _blame_silence(self, unmet: UnmetGoal) -> UnmetGoal:
-        """Replace an unmet goal by its cause if the leader has neglected voters for the second half of the rounds."""
-        halfway = self._cluster.executed[self._round_starts[len(self._round_starts) // 2] - 1]
-        neglected = self._schedule.neglected_voters(halfway.event.number + 1)
-        leader = self._schedule.established_leader()
-        if leader and neglected and unmet.server in (leader, *neglected):
-            return UnmetGoal("stability", leader, f"it sends nothing to {listed(neglected)}")
+    def _test_leader(self) -> UnmetGoal | None:
+        """Let the duties of an idle leader fall due."""
+        schedule = self._schedule
+        for _ in range(schedule.slow_timer_rounds):
+            if self._may_go_on():
+                schedule.run_round(is_late=False)
+        leader = schedule.established_leader()
+        if leader is None or self._cluster.setup.options.ticks:
+            return None
+        since = self._cluster.next_number
+        self._cluster.execute_at("heartbeat", leader)
+        if schedule.neglected_voters(since) and (unmet := self._insist(leader, {"do": "heartbeat"})):
+            return unmet
+        request = closing_request(schedule, leader) if schedule.established_leader() == leader else None
+        if request is None:
+            return None
+        schedule.deliver_all()
+        unmet = self._insist(leader, request)
+        if request["do"] == "transfer":
+            schedule.deliver_all()
         return unmet
 
-    def _test_leader(self) -> UnmetGoal | None:
-        if self._cluster.setup.options.ticks:  # the schedule itself notices a disturbance
-            for _ in range(self._schedule.slow_timer_rounds):
-                if not (self._schedule.is_recovery_owed() and self._schedule.run_round(is_late=False)):
-                    break
-            return None
-        if unmet := self._run_trial(HeartbeatTrial()):
-            return unmet
-        change = choose_change_trial(self._schedule)
-        return self._run_trial(change) if change else self._goals.try_transfer()
-
-    def _run_trial(self, trial: LeaderTrial) -> UnmetGoal | None:
-        """Return the goal of a trial if the leader keeps failing it, but succeeds once it has been elected again."""
-        cluster = self._cluster
-        schedule = self._schedule
-        leader = schedule.established_leader()
-        if leader is None:
-            return None
+    def _insist(self, leader: str, request: Mapping[str, Any]) -> UnmetGoal | None:
+        """Return a goal if the leader keeps neglecting a request, but serves it once it has been elected again."""
+        cluster, schedule = self._cluster, self._schedule
         term = cluster.states[leader].term
-        since = cluster.next_number
         self._round_starts = [len(cluster.executed)]
-        for _ in range(self._patience * TRIAL_ROUNDS):
-            if trial.succeeds(schedule, leader, since):
-                return None
+        first = self._neglect_of(leader, request)
+        for _ in range(self._patience * INSISTING_ROUNDS if first else 0):
             schedule.run_round(is_late=False)
             self._round_starts.append(len(cluster.executed))
-            if schedule.established_leader() != leader or cluster.states[leader].term != term:
+            is_in_office = schedule.established_leader() == leader and cluster.states[leader].term == term
+            if not (is_in_office and self._neglect_of(leader, request)):
                 return None
+        if first is None:
+            return None
         step_down(cluster, leader)
         if not (campaign(cluster, leader, schedule.live) and commits_write(cluster, leader, schedule.live)):
             return None
-        schedule.run_round(is_late=False)  # the leader must be as idle as before
-        is_mended = schedule.established_leader() == leader and trial.succeeds(schedule, leader, cluster.next_number)
-        return UnmetGoal(trial.goal, leader, trial.evidence) if is_mended else None
+        for _ in range(INSISTING_ROUNDS):  # the leader must be as idle as before
+            schedule.run_round(is_late=False)
+        times_met = cluster.duties.counts[first.duty.name, True, True]
+        is_mended = schedule.established_leader() == leader and not self._neglect_of(leader, request)
+        if is_mended and cluster.duties.counts[first.duty.name, True, True] > times_met:
+            return UnmetGoal(GOALS_OF_A_LEADER[first.duty], leader, first)
+        return None
+
+    def _neglect_of(self, leader: str, request: Mapping[str, Any]) -> Neglect | None:
+        """Send a leader a request, and return the duty that it neglects towards the live servers, if any."""
+        cluster = self._cluster
+        known = len(cluster.duties.neglects)
+        cluster.execute_at(server=leader, **request)
+        complete(complete_writes(cluster, [leader]))
+        neglects = (neglect for neglect in cluster.duties.neglects[known:] if neglect.duty in GOALS_OF_A_LEADER)
+        return next((neglect for neglect in neglects if neglect.peer in self._schedule.live), None)
 
     def _standstill(self, unmet: UnmetGoal, end: int | None) -> Standstill:
         """Record the violation. If it is a single event and nothing repeats, `end` is the position after that event."""
@@ -179,10 +194,12 @@ class Recovery:
         else:
             loop = repeating_events(cluster.executed, self._round_starts)
             reason += f" in {counted(len(self._round_starts) - 1, 'round')} without faults"
-        reason += f": {unmet.evidence}" if unmet.evidence else ""
+        reason += f": {unmet.cause}" if unmet.cause else ""
+        if unmet.goal in GOALS_OF_A_LEADER.values() and end is None:
+            reason += ", until it has been elected again"
         without = f" without {listed(self._schedule.down)}" if self._schedule.down else ""
         cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
-        return Standstill(unmet.goal, self._schedule.down, self._start, loop, unmet_goal)
+        return Standstill(unmet.goal, self._schedule.down, self._start, loop, unmet_goal, unmet.cause)
 
 
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:

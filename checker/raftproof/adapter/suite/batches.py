@@ -4,18 +4,21 @@ A batch executes its runs, tests recovery from their most unusual states, and re
 depends only on the batch's fields and on the adapter.
 """
 
+import math
 import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import cycle, islice, zip_longest
+from itertools import cycle, islice, takewhile, zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.coverage.inputs import InputCounts, count_inputs
+from raftproof.adapter.duties.catalogue import DUTIES
+from raftproof.adapter.duties.monitor import DutyCounts
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.causes import circumstances_of
@@ -28,7 +31,7 @@ from raftproof.adapter.findings.reproductions import (
     shrunk_reproduction,
     violation_symptom,
 )
-from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, UnsupportedSetupError
+from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
 from raftproof.adapter.recovery import FULL_PATIENCE, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.schedules.events import random_events
@@ -39,8 +42,16 @@ from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.schedules.swarm import draw_options
 from raftproof.adapter.schedules.ticks import random_ticks
 from raftproof.adapter.suite.activity import statistics_of
-from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, ShrinkingPart, SuitePart
-from raftproof.adapter.suite.situations import RecoveryStarts, live_sets_of
+from raftproof.adapter.suite.parts import (
+    SCRIPTS,
+    ExplorationPart,
+    ProbePart,
+    RandomPart,
+    ScriptPart,
+    ShrinkingPart,
+    SuitePart,
+)
+from raftproof.adapter.suite.situations import RecoveryStarts, live_sets_of, recoveries_after
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, DeviationKind, Symptom
@@ -129,6 +140,7 @@ class BatchResult:
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         queue_steps: Of those with pending writes, the steps within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
+        promises: The optional duties that the adapter has promised in any run.
         faults: For each signature that is still wanted, the shortest run.
         rediscoveries: The number of runs and recoveries that have ended in a known bug.
         shrunk: The result of a `ShrinkingPart`.
@@ -148,6 +160,8 @@ class BatchResult:
     queue_steps: Counter[bool] = field(default_factory=Counter)
     deviations: Counter[DeviationKind] = field(default_factory=Counter)
     examples: dict[str, Deviation] = field(default_factory=dict)
+    duties: DutyCounts = field(default_factory=Counter)
+    promises: set[str] = field(default_factory=set)
     faults: dict[Hashable, Reproduction] = field(default_factory=dict)
     rediscoveries: int = 0
     shrunk: Reproduction | None = None
@@ -236,6 +250,8 @@ class BatchRunner:
         match part := self._batch.part:
             case ScriptPart():
                 self._run_script(part)
+            case ProbePart():
+                self._run_probes(part)
             case RandomPart():
                 self._run_random(part)
             case ExplorationPart():
@@ -267,6 +283,21 @@ class BatchRunner:
         except (StoppedError, AdapterError):
             self._collect(FinishedRun(cluster))  # the replay may not show it again
         self._run_schedules([Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events))])
+
+    def _run_probes(self, part: ProbePart) -> None:
+        """Run each probe with random options. Its recovery lets the duties fall due that take some heartbeats."""
+        can, declared = part.capabilities.can, part.capabilities.options
+        for probe in takewhile(lambda _: self._may_go_on(math.inf), part.probes):
+            options = probe.adjust(draw_options(ClusterOptions(), can, declared, self._rng), can, self._rng)
+            setup = part.setup.resized(probe.members, probe.spares)
+            cluster = AdapterCluster(self._adapter, setup._replace(seed=self._rng.below(2**31), options=options))
+            standstill = None
+            with suppress(*END_OF_RUN):
+                probe.run(cluster)
+                standstill = recover(cluster, (), self._patience, tests_leader=not options.ticks)
+            self.result.recoveries += 1
+            self._finish_run(FinishedRun(cluster, standstill))
+        self._recover_from_unusual_states(self._batch.requests)
 
     def _run_schedules(self, schedules: Iterable[Schedule]) -> None:
         for schedule in schedules:
@@ -331,10 +362,13 @@ class BatchRunner:
                     [live.servers for live in live_sets_of(cluster)] or [frozenset(cluster.servers)]
                 )
                 standstill = recover(cluster, sorted(set(cluster.servers) - live), self._patience)
-        self.result.abandoned_runs += bool(cluster.abandoned_because)
+        self._finish_run(FinishedRun(cluster, standstill))
+
+    def _finish_run(self, run: FinishedRun) -> None:
+        self.result.abandoned_runs += bool(run.cluster.abandoned_because)
         self.result.runs += 1
-        self.result.statistics += statistics_of(cluster)
-        self._collect_confirmed(FinishedRun(cluster, standstill))
+        self.result.statistics += statistics_of(run.cluster)
+        self._collect_confirmed(run)
 
     def _play(self, cluster: AdapterCluster, player: Player, length: int) -> None:
         if cluster.setup.options.ticks and cluster.declared_clock:
@@ -367,7 +401,8 @@ class BatchRunner:
 
         A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
         """
-        is_new = any(guard not in self._batch.knowledge.guards for guard in self.result.examples)
+        guards = (guard for guard, example in self.result.examples.items() if not example.is_neglect)
+        is_new = any(guard not in self._batch.knowledge.guards for guard in guards)
         requests = max(SEARCH_SHARE * self._batch.requests, is_new * FIRST_SEARCH_REQUESTS)
         budget = self._adapter.requests + (FIRST_SEARCH_REQUESTS if self.result.shrunk else requests)
         starts = [start for _, start in sorted(self._deviating.values(), key=itemgetter(0))[:MAX_SEARCH_STARTS]]
@@ -437,7 +472,9 @@ class BatchRunner:
         result = self.result
         result.unsupported |= cluster.unsupported
         result.inputs.update(count_inputs(cluster))
-        result.examples = cluster.validator.deviations | result.examples
+        result.examples = cluster.deviations | result.examples
+        result.duties.update(cluster.duties.counts)
+        result.promises |= cluster.promises
         result.steps += cluster.validator.checked
         result.queue_steps += cluster.validator.queue_steps
         unsafe: set[str] = set()
@@ -446,9 +483,11 @@ class BatchRunner:
             result.deviations[symptom.deviation] += 1
             accepted = is_accepted(symptom.deviation, self._batch.baseline)
             if result.deviations[symptom.deviation] <= MAX_RECOVERIES_AFTER_DEVIATION:
-                self._after_deviations.append(Schedule(cluster.setup, tuple(cluster.events[:length]), ()))
+                self._after_deviations += recoveries_after(cluster, length, symptom.rule)
             if not accepted:
-                self._keep(symptom.rule, length, run, symptom)
+                # An option may make a library neglect a duty by design, which must not hide a bug in the same duty.
+                has_options = symptom.rule in DUTIES and bool(cluster.setup.options.library)
+                self._keep((symptom.rule, has_options), length, run, symptom)
             if result.examples[symptom.rule].is_unsafe:
                 unsafe.add(symptom.rule)
                 self._keep_as_start(symptom.rule, unsafe, cluster, length)

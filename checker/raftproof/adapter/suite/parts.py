@@ -1,6 +1,8 @@
 """The parts of the suite. Each part combines a way to choose events with a cluster to run them on."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
+from itertools import cycle, islice
+from random import Random
 from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
@@ -10,6 +12,7 @@ from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership, pending_writes
+from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
@@ -33,6 +36,9 @@ SCRIPTS: Mapping[str, Script] = {
     "sole-voter": Script(1, pending_writes.sole_voter, ("pending_writes", "change", "learners"), spares=1),
     "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
 }
+
+EFFORT_FOR_ALL_PROBES = 0.4
+PROBES_PER_BATCH = 50
 
 RandomMethod = Literal["macro steps", "events", "ticks"]
 
@@ -126,6 +132,17 @@ class ScriptPart(NamedTuple):
         return f"script {self.name}"
 
 
+class ProbePart(NamedTuple):
+    """Some of the probes. Each draws its modes and library options from `capabilities`."""
+
+    probes: tuple[Probe, ...]
+    setup: ClusterSetup
+    capabilities: Capabilities
+
+    def __str__(self) -> str:
+        return "probes"
+
+
 class RandomPart(NamedTuple):
     """Random runs of one cluster. `weight` is their share of the requests."""
 
@@ -160,7 +177,7 @@ class ShrinkingPart(NamedTuple):
         return "shrinking"
 
 
-SuitePart = ScriptPart | RandomPart | ExplorationPart | ShrinkingPart
+SuitePart = ScriptPart | ProbePart | RandomPart | ExplorationPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
@@ -168,6 +185,16 @@ def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
         if servers in (None, script.servers) and capabilities.can.issuperset(script.needs):
             options = replace(single_entries(capabilities.can), pending_writes="pending_writes" in script.needs)
             yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
+
+
+def probe_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float) -> list[ProbePart]:
+    """Return the probes in batches: a random sample for a small effort, and each several times for a large one."""
+    probes = [probe for probe in probes_for(capabilities.can) if servers in (None, probe.members)]
+    Random(setup.seed).shuffle(probes)
+    share = max(effort, min(1, effort / EFFORT_FOR_ALL_PROBES))
+    chosen = list(islice(cycle(probes), round(share * len(probes))))
+    batches = (chosen[first : first + PROBES_PER_BATCH] for first in range(0, len(chosen), PROBES_PER_BATCH))
+    return [ProbePart(tuple(batch), setup, capabilities) for batch in batches]
 
 
 def random_parts(

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Hashable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import cache, partial
-from itertools import count
+from itertools import count, islice
 from typing import Literal, get_args
 
 from raftproof.adapter.capabilities import Capabilities
@@ -27,6 +27,7 @@ from raftproof.adapter.suite.parts import (
     ShrinkingPart,
     SuitePart,
     explorations_for,
+    probe_parts,
     random_parts,
     script_parts,
 )
@@ -67,6 +68,8 @@ FAIL_FAST = "--fail-fast"
 SCRIPT_REQUESTS = 600
 EXPLORATION_REQUESTS = 2_500
 """For the recoveries from the states of a script, and from those of an exploration."""
+
+PROBE_BATCHES_PER_ROUND = 4
 
 EXPLORED_STEPS = 70_000
 """The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server."""
@@ -200,7 +203,10 @@ class AdapterSuite:
             return
         scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
         parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
+        has_probes = "scripts" in plan.methods
+        probes = iter(probe_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_probes else ())
         for number in count():
+            parts += [(part, SCRIPT_REQUESTS) for part in islice(probes, PROBE_BATCHES_PER_ROUND)]
             sampled = list(self._sampling(ROUND_REQUESTS[min(number, len(ROUND_REQUESTS) - 1)]))
             # Explorations take longest, so they begin a round. The first round is for shallow bugs.
             parts += [*(self._next_explorations() if number or not sampled else ()), *sampled]

@@ -146,6 +146,24 @@ class RecoveryStarts:
             yield prefix._replace(down=tuple(server for server in prefix.setup.servers if server not in live.servers))
 
 
+def recoveries_after(cluster: AdapterCluster, length: int, rule: str) -> list[Schedule]:
+    """Return the recoveries that test whether a deviation in the first `length` events can stop the cluster.
+
+    Other servers make up for a neglected duty. So its recovery has only a quorum that needs the negligent server, and
+    begins also just before the neglect, so that the duty can fall due again.
+    """
+    events = tuple(cluster.events[:length])
+    schedules = [Schedule(cluster.setup, events, ())]
+    for neglect in cluster.duties.neglects:
+        if (neglect.position + 1, neglect.duty.name) == (length, rule):
+            needed = {neglect.event.server, neglect.peer or neglect.event.server}
+            quorums = (live.servers for live in live_sets_of(cluster) if needed <= live.servers)
+            quorum = min(quorums, key=len, default=frozenset(cluster.servers))
+            down = tuple(server for server in cluster.servers if server not in quorum)
+            schedules += [Schedule(cluster.setup, events[:end], down) for end in (length, length - 1)]
+    return list(dict.fromkeys(schedules))[:3]
+
+
 def events_at(do: EventKind, servers: Sequence[str], cluster: AdapterCluster) -> list[ClusterEvent]:
     return [ClusterEvent(number, do, server) for number, server in enumerate(servers, cluster.next_number)]
 
@@ -256,7 +274,8 @@ def pending_features(cluster: AdapterCluster) -> Iterator[tuple[Pair, Hashable]]
     for event, before, message, _, steps, _ in cluster.executed[max(0, len(cluster.executed) - RECENT_EVENTS) :]:
         server = event.server
         if event.do == "read" or reads[server]:
-            reads[server] = max(0, reads[server] + (event.do == "read") - sum(len(step.answers) for step in steps))
+            settled = sum(len(step.answers) + sum(name.startswith("r") for name in step.refused) for step in steps)
+            reads[server] = max(0, reads[server] + (event.do == "read") - settled)
         if event.do == "transfer" and event.member and before.term == states[server].term:
             exchanges[server, event.member] = "transfer"
         elif isinstance(message, RequestVoteResponse | PreVoteResponse) and "candidate" in states[server].role:

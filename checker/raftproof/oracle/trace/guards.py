@@ -174,10 +174,10 @@ def guard_of(violation: StepViolation) -> Guard:
     return BY_GUARD.get((violation.action, violation.guard), unnamed)
 
 
-def allowed_guards(names: Collection[str]) -> frozenset[str]:
+def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) -> frozenset[str]:
     """Return the names of the guards that `--allow` waives. An action stands for its harmless guards.
 
-    Raises UsageError for an unknown name.
+    Raises UsageError for an unknown name, which may also suggest one of the `other_names` that the caller accepts.
     """
     allowed: set[str] = set()
     if isinstance(names, str):
@@ -189,5 +189,5 @@ def allowed_guards(names: Collection[str]) -> frozenset[str]:
             allowed.update(HARMLESS.get(name, ()))
         else:
             advice = "`raftproof docs reference/guards` lists the names for --allow"
-            raise unknown_name("guard or action", name, [*GUARDS, *ACTIONS], advice)
+            raise unknown_name("guard or action", name, [*GUARDS, *ACTIONS, *other_names], advice)
     return frozenset(allowed)

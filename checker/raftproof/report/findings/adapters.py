@@ -5,9 +5,10 @@ from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
 
+from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
-from raftproof.adapter.findings.baseline import is_accepted
+from raftproof.adapter.findings.baseline import is_accepted, severity_of
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.findings.merging import Finding
@@ -16,7 +17,6 @@ from raftproof.judgement import deviation_text
 from raftproof.junit import JunitCase
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.details import beyond_queue_model_text, queue_model_rows
-from raftproof.oracle.trace.guards import GUARDS
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
@@ -29,6 +29,7 @@ from raftproof.report.findings.content import (
     shown_findings,
     statistics_remark,
 )
+from raftproof.report.findings.duties import duty_details, duty_sections, duty_summary, times_neglected
 from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.narration.records import Narration
@@ -51,6 +52,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "steps_within_queue_model": judgement.queue_steps[True],
         "steps_beyond_queue_model": judgement.queue_steps[False],
         "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
+        "duties": duty_details(judgement),
     }
     return FindingsReport(
         judgement,
@@ -97,8 +99,10 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
 def listed_requests(found: Reproduction) -> Iterator[ListedStep]:
     headings = schedule_headings(found)
     for number, request in enumerate(fold_idle_ticks(found), 1):
-        guards = [cause.deviation.guard for cause in found.causes if cause.request == number]
+        names = [cause.deviation.guard for cause in found.causes if cause.request == number]
+        guards = [name for name in names if name not in DUTIES]
         marks = [f"deviates: {', '.join(guards)}"] if guards else []
+        marks += [f"neglects: {name}" for name in dict.fromkeys(names) if name in DUTIES]
         if number == len(found.requests) and found.saved.failed is not None:
             marks.append("it fails in this request")
         yield ListedStep(request, headings.get(number - 1, ""), tuple(marks))
@@ -131,6 +135,7 @@ def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
         yield JunitCase("explored", summary.name, "" if summary.ending == "complete" else "skipped", summary.reason)
     for kind, reason, detail in judgement.unseen_inputs:
         yield JunitCase("never_sent", kind, "skipped", f"{reason}: {detail}" if detail else reason)
+    yield from (JunitCase("duty", name, "skipped", "it never fell due") for name in judgement.idle_duties)
     if not judgement.findings:  # any part may have met a finding
         yield from (JunitCase("sampled", part.name) for part in judgement.sampled)
 
@@ -141,6 +146,9 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     else:
         label = "cause" if found.symptom.kind == "safety" else "after"
         for request, deviation in found.causes:
+            if deviation.is_neglect:
+                yield ReportRow("cause", f"the neglected duty {deviation.guard}. {DUTIES[deviation.guard].demand}")
+                continue
             subject = f"In step {request}, server {found.server_of(request)}" if request else "At the start, a server"
             yield ReportRow(label, f"{deviation.guard}. {deviation_text(deviation.first, subject)}")
         if found.needs:
@@ -166,7 +174,11 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
     places = [kind.place for kind in sorted(counts, key=lambda kind: -counts[kind])]
     if len(places) > MAX_SHOWN_KINDS:
         places[MAX_SHOWN_KINDS - 1 :] = [f"{len(places) - MAX_SHOWN_KINDS + 1} other kinds of steps"]
-    yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
+    if guard in DUTIES:
+        yield ReportRow("duty", f"{DUTIES[guard].demand[:-1]} ({DUTIES[guard].source}).")
+        yield ReportRow("neglected", f"{times_neglected(guard, judgement.duty_counts)}: {listed(places)}")
+    else:
+        yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
     if Finding(found).is_unsafe:
         effects = [
             f"finding {number}"
@@ -187,11 +199,16 @@ def reason_of(found: Reproduction) -> str:
     if found.symptom.kind == "standstill":
         down = found.saved.down
         return f"{violation.rule} is violated: with {listed(down) if down else 'no server'} down, {violation.reason}"
-    return f"{violation.rule}: {violation.reason}" if found.symptom.kind == "deviation" else violation.reason
+    return f"{violation.rule}: {violation.reason}" if is_guard(found) else violation.reason
+
+
+def is_guard(found: Reproduction) -> bool:
+    """Return whether a reproduction shows only a false guard, and neither a violation nor a neglected duty."""
+    return found.symptom.kind == "deviation" and found.symptom.rule not in DUTIES
 
 
 def variant_text(found: Reproduction) -> str:
-    needs = f", with {listed(found.needs)}" if found.needs and found.symptom.kind != "deviation" else ""
+    needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
     if found.repeating:
         needs += f"; {listed(sorted(found.repeating))} repeat"
     return f"{Finding(found).title}{needs} ({counted(found.length, 'request')})"
@@ -254,6 +271,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         yield f"Sampled: {runs} {scope}, plus {recoveries}. In total, the adapter received {requests}."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
+    yield from duty_summary(judgement)
     if accepted := [deviation.guard for deviation in judgement.deviations if deviation.is_allowed]:
         yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
     if judgement.code_coverage is not None:
@@ -305,6 +323,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
         yield CoverageSection("Sampled", facts, statistics_remark(judgement))
     if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
         yield CoverageSection("Pending writes", [ReportRow(label, text) for label, text in rows])
+    yield from duty_sections(judgement)
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
     yield from unseen_input_sections(judgement.unseen_inputs)
@@ -318,7 +337,7 @@ def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
         count = sum(count for kind, count in judgement.deviation_counts.items() if entry.accepts(kind))
         term = None if entry.message_term in (None, "none") else f"{entry.message_term} term"
         place = ", ".join(filter(None, (entry.role, entry.input, term)))
-        kind = "unsafe" if GUARDS[entry.guard].is_needed else "harmless"
+        kind = severity_of(entry.guard)
         yield ReportRow(
             entry.guard, f"{kind}; {place or 'everywhere'}: {counted(count, 'step') if count else 'did not occur'}"
         )

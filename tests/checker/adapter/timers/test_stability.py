@@ -79,12 +79,12 @@ def change_and_compact(cluster: ScriptedCluster) -> None:
 @pytest.mark.parametrize(
     ("server", "goal", "reason"),
     [
-        (FallsSilent, "stability", "it sends nothing to 2 and 3"),
-        (ForgetsOneFollower, "stability", "it sends nothing to 3"),
+        (FallsSilent, "catch-up", "server 1 leads, but sends nothing to server 2"),
+        (ForgetsOneFollower, "catch-up", "server 1 leads, but sends nothing to server 3"),
         (ignoring("propose"), "commit", "the leader 1 commits no write"),
         (ignoring("read"), "read", "server 1 answers no read"),
-        (ignoring("change"), "change", "once it has been elected again"),
-        (ignoring("heartbeat"), "stability", "its heartbeats reach all voters only once"),
+        (ignoring("change"), "change", "does not accept a membership change, until it has been elected again"),
+        (ignoring("heartbeat"), "stability", "sends nothing to server 2, until it has been elected again"),
     ],
 )
 def test_no_election_hides_a_broken_leader(server: type, goal: str, reason: str, rules: type[Raft]) -> None:
@@ -114,7 +114,7 @@ def test_a_pending_write_must_commit_without_a_new_one() -> None:
 def test_the_suite_finds_a_leader_that_falls_silent() -> None:
     adapter = Cluster("", partial(FallsSilent, Raft))
     judgement = discover(lambda seed: sampled(adapter, 20_000, seed=seed, fail_fast=True), is_rejected, of=3)
-    assert judgement.findings[0].main.violation.rule == "Leader Stability"
+    assert judgement.findings[0].main.guards == {"send-heartbeats"}
 
 
 def test_a_library_may_do_without_idle_heartbeats() -> None:
@@ -220,7 +220,7 @@ def resigning_at(method: str) -> type[ReferenceServer]:
 def test_no_election_hides_a_leader_that_steps_down_without_a_reason(method: str) -> None:
     adapter = Cluster("", partial(resigning_at(method), Raft))
     cluster, standstill = after(change_and_compact, adapter, servers="1234")
-    assert cluster.violation.reason.endswith("it steps down although a quorum has answered it")
+    assert cluster.violation.reason.endswith("server 1 steps down, although a quorum has just answered it")
     assert cluster.events[standstill.loop.stop - 1].do == method
 
 
@@ -243,7 +243,7 @@ def test_the_report_shows_the_logs_at_the_time_of_the_resignation() -> None:
             super().receive(sender, message)
 
     adapter = Cluster("", partial(ResignsAtSecondAnswer, Raft))
-    (finding,) = replayed(adapter, schedule_of(script, adapter)._replace(down=())).findings
+    finding, *_ = replayed(adapter, schedule_of(script, adapter)._replace(down=())).findings
     assert finding.main.end[2].endswith("1:lost]")
 
 

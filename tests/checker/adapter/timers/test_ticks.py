@@ -109,8 +109,8 @@ class ResetByRefusedVotes(ReferenceTimers):
 @pytest.mark.parametrize(
     ("adapter", "reason"),
     [
-        (adapter_of(NotResetByHeartbeats), "starts an election although no message is lost"),
-        (adapter_of(timers_class=CountsNoResponses), "steps down although all live members have answered"),
+        (adapter_of(NotResetByHeartbeats), "campaigns, although it has heard its leader"),
+        (adapter_of(timers_class=CountsNoResponses), "steps down, although a quorum has just answered it"),
     ],
 )
 def test_a_timer_must_not_disturb_a_working_leader(adapter: Adapter, reason: str) -> None:
@@ -183,7 +183,7 @@ def test_a_lease_that_ignores_the_drift_gives_a_stale_read() -> None:
 def test_a_story_folds_idle_ticks() -> None:
     text = report_text(adapter_report(replayed(adapter_of(NotResetByHeartbeats), IDLE)))
     assert "1. time passes: " in text
-    assert "  2. " not in text
+    assert "     2. " not in text
     assert "ticks and has an election timeout -> enters term 1" in text
 
 

@@ -1,0 +1,86 @@
+"""Relate the neglected duties of a run to its recovery: as the cause of a standstill, or of a needless election."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.duties import elections, replication, requests, timers, transfers
+from raftproof.adapter.duties.definition import Duty
+from raftproof.adapter.duties.monitor import Neglect
+from raftproof.adapter.recovery.goals import Goal, UnmetGoal
+
+TO_CATCH_UP = (
+    timers.send_heartbeats,
+    replication.follow_the_leader,
+    replication.follow_an_unknown_leader,
+    replication.acknowledge_all_entries,
+    replication.back_off,
+    replication.replicate_in_time,
+)
+
+NEEDED_DUTIES: Mapping[Goal, Collection[Duty]] = {
+    "election": (
+        elections.campaign_at_timeout,
+        elections.ask_all_voters,
+        elections.win_with_a_quorum,
+        elections.keep_campaigning,
+        elections.grant_a_free_vote,
+        elections.vote_as_a_learner,
+        elections.vote_for_an_unknown_server,
+        elections.adopt_a_newer_term,
+        elections.answer_an_old_candidate,
+        timers.time_out,
+        timers.keep_leading,
+    ),
+    "commit": (requests.append_writes, transfers.give_up_a_transfer, replication.commit_in_time, *TO_CATCH_UP),
+    "catch-up": (elections.adopt_a_newer_term, elections.answer_an_old_leader, *TO_CATCH_UP),
+    "read": (requests.serve_reads, timers.send_heartbeats),
+}
+"""For each goal, the duties whose neglect can keep a cluster from reaching it."""
+
+GOALS_OF_A_LEADER: Mapping[Duty, Goal] = {timers.send_heartbeats: "stability", requests.accept_a_change: "change"}
+"""The duties that an idle leader may neglect in every term, but not only until it has been elected again.
+
+For example, a library with an external failure detector needs no heartbeats.
+"""
+
+
+def find_cause(cluster: AdapterCluster, goal: Goal, live: Collection[str], start: int) -> Neglect | None:
+    """Return the neglect that explains why a recovery from the position `start` has missed a goal.
+
+    This is the most frequent one of the recovery, or else the last one before it.
+    """
+    relevant = [
+        neglect
+        for neglect in cluster.duties.neglects
+        if neglect.duty in NEEDED_DUTIES.get(goal, ()) and {neglect.event.server, neglect.peer} <= {*live, None}
+    ]
+    # Almost any neglect in replication also keeps a follower from making progress.
+    relevant = [neglect for neglect in relevant if neglect.duty is not replication.replicate_in_time] or relevant
+    recent = [neglect for neglect in relevant if neglect.position >= start] or relevant[-1:]
+    times = Counter(neglect.duty for neglect in recent)
+    return max(recent, key=lambda neglect: times[neglect.duty], default=None)
+
+
+def find_disturbance(cluster: AdapterCluster, start: int) -> tuple[UnmetGoal, int] | None:
+    """Return the first neglect that has cost a working leader its office or a follower, and the position after that.
+
+    The next leader would meet all goals, and so hide the bug. The faults before the position `start` may have left any
+    timer about to expire, so a neglect counts only if it rests on the events of the recovery alone.
+    """
+    executed = cluster.executed
+    for neglect in cluster.duties.neglects:
+        server, peer = neglect.event.server, neglect.peer or ""
+        if neglect.since < start:
+            continue
+        if neglect.duty is timers.keep_leading:
+            return UnmetGoal("stability", server, neglect), neglect.position + 1
+        if neglect.duty is timers.wait_after_a_heartbeat:
+            return UnmetGoal("stability", peer, neglect), neglect.position + 1
+        if neglect.duty is timers.send_heartbeats:
+            for position in range(neglect.position, len(executed)):
+                if executed[position].event.server == peer and executed[position].fired_timer == "timeout":
+                    return UnmetGoal("stability", server, neglect), position + 1
+        if neglect.duty is transfers.vote_for_a_successor and cluster.states[peer].role == "candidate":
+            return UnmetGoal("transfer", peer, neglect), len(executed)
+    return None

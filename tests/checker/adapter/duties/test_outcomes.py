@@ -1,0 +1,192 @@
+"""A neglect is a deviation unless a recovery stalls, and it counts only where the duty applies and has fallen due."""
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.duties.catalogue import DUTIES
+from raftproof.adapter.findings.baseline import extend_baseline
+from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
+from raftproof.adapter.queued_reference import QueuedServer
+from raftproof.adapter.recovery import recover
+from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.adapter.schedules.macro_steps import campaign, commits_write, complete, complete_writes
+from raftproof.adapter.suite.situations import recoveries_after
+from raftproof.errors import UsageError
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.text import report_text
+from tests.checker.adapter.adapters import Ask, Changed, replayed, sampled, schedule_of
+from tests.checker.adapter.duties.variants import VARIANTS, ForgetsReads, SkipsPreVote, adapter_of
+
+
+def neglected(cluster: AdapterCluster) -> list[str]:
+    return [neglect.duty.name for neglect in cluster.duties.neglects]
+
+
+def led_by_1(adapter: Adapter, **options: Any) -> AdapterCluster:
+    cluster = AdapterCluster(adapter, ClusterSetup(options=ClusterOptions(**options)))
+    assert campaign(cluster, "1", "123")
+    assert commits_write(cluster, "1", "123")
+    return cluster
+
+
+def write_at_a_follower(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    cluster.ask("propose", "2", value="lost")
+
+
+def losing_writes(*promises: str) -> Changed:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] == "begin":
+            return ask(request) | {"promises": promises}
+        return {"steps": []} if request["do"] == "propose" and request["server"] == "2" else ask(request)
+
+    return Changed(change)
+
+
+def judged_write(*promises: str) -> AdapterJudgement:
+    return replayed(losing_writes(*promises), schedule_of(write_at_a_follower, ReferenceAdapter()))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("rules", [SkipsPreVote, ForgetsReads])
+def test_a_server_that_does_too_little_is_not_accepted(rules: Any) -> None:
+    judgement = judge_adapter(ReferenceAdapter(rules), effort=0.015, only=("random", "ticks"), workers=1)
+    assert judgement.verdict == "deviates"
+
+
+def test_a_neglect_is_explained_and_counted() -> None:
+    judgement = judged_write("forward-writes")
+    text = " ".join(report_text(adapter_report(judgement)).split())
+    assert judgement.verdict == "deviates"
+    assert "1. neglected duty: forward-writes server 2 does not forward a write to its leader, server 1" in text
+    assert "neglected 1 of 1 time: a follower at propose" in text
+    assert "neglects: forward-writes" in text
+
+
+def test_an_optional_duty_applies_only_if_it_is_promised() -> None:
+    judgement = judged_write()
+    assert judgement.is_accepted
+    assert judgement.duty_counts["forward-writes", False, False] == 1
+
+
+def test_an_unknown_promise_is_an_error_of_the_adapter() -> None:
+    with pytest.raises(AdapterError, match="promises 'forwards-writes': expected the name of a duty"):
+        AdapterCluster(losing_writes("forwards-writes"), ClusterSetup())
+
+
+def test_a_baseline_or_its_name_accepts_a_neglect(tmp_path: Path) -> None:
+    judgement = judged_write("forward-writes")
+    adapter, saved = losing_writes("forward-writes"), judgement.findings[0].main.saved
+    assert extend_baseline(tmp_path / "baseline.toml", judgement.deviation_counts) == 1
+    assert replay_schedule(adapter, saved, baseline=tmp_path / "baseline.toml").is_accepted
+    assert replay_schedule(adapter, saved, allow=["forward-writes"]).is_accepted
+    assert not replay_schedule(adapter, saved, allow=["forward-reads"]).is_accepted
+    with pytest.raises(UsageError, match="forward-writes"):
+        replay_schedule(adapter, saved, allow=["forward-write"])
+
+
+def test_a_recovery_that_needs_the_negligent_server_stalls_with_the_duty_as_its_cause() -> None:
+    adapter = VARIANTS["back-off"]
+    cluster = led_by_1(adapter)
+    assert commits_write(cluster, "1", "12")
+    cluster.messages.set_all_aside()
+    assert campaign(cluster, "2", "123")
+    assert commits_write(cluster, "2", "123")
+    neglect = cluster.duties.neglects[0]
+    _, aimed, _ = recoveries_after(cluster, neglect.position + 1, "back-off")
+    assert aimed.down == ("1",)
+    finding = replayed(adapter, aimed).findings[0]
+    assert (finding.kind, finding.main.guards) == ("standstill", {"back-off"})
+
+
+def test_the_report_lists_the_duties_that_never_fell_due() -> None:
+    judgement = sampled(ReferenceAdapter())
+    assert "time-out" in judgement.idle_duties
+    assert "campaign-at-timeout" not in judgement.idle_duties
+    assert "finish-a-transfer" not in judgement.idle_duties, "the adapter does not promise it"
+    assert f"{len(judgement.idle_duties)} duties never fell due" in judgement.summary
+
+
+class RefusesEarlyReads(ReferenceServer):
+    reports_refusal = True
+
+    def read(self, name: str) -> None:
+        if self.raft.has_committed_in_term(self.server):
+            super().read(name)
+        elif self.reports_refusal:
+            self.host.refuse(name)
+
+
+@pytest.mark.parametrize(("reports_refusal", "neglects"), [(True, []), (False, ["serve-early-reads"])])
+def test_a_refused_read_is_not_lost(reports_refusal: bool, neglects: list[str]) -> None:
+    cluster = AdapterCluster(adapter_of(RefusesEarlyReads, reports_refusal=reports_refusal), ClusterSetup())
+    campaign(cluster, "1", "123")
+    cluster.execute_at("read", "1")
+    assert recover(cluster) is None
+    assert neglected(cluster) == neglects
+
+
+@pytest.mark.parametrize("lagging_apply", [False, True])
+def test_a_lost_read_is_overdue_before_the_recovery_sends_its_own(lagging_apply: bool) -> None:
+    cluster = led_by_1(ReferenceAdapter(ForgetsReads), lagging_apply=lagging_apply)
+    cluster.execute_at("read", "1")
+    assert recover(cluster) is None
+    assert neglected(cluster) == ["serve-reads"]
+
+
+def test_a_read_waits_for_a_lagging_state_machine() -> None:
+    cluster = led_by_1(ReferenceAdapter(), lagging_apply=True)
+    cluster.lagging = {"1"}
+    commits_write(cluster, "1", "123")
+    cluster.execute_at("read", "1")
+    for _ in range(5):
+        cluster.execute_at("heartbeat", "1")
+        commits_write(cluster, "1", "123")
+    assert cluster.duties.has_pending_reads("1")
+    assert (recover(cluster), neglected(cluster)) == (None, [])
+
+
+class DropsHeldMessages(QueuedServer):
+    def written(self, write: Any) -> None:
+        self.held.clear()
+        super().written(write)
+
+
+@pytest.mark.parametrize(
+    ("server", "inputs", "neglects"),
+    [
+        (QueuedServer, ["timeout"], []),
+        (DropsHeldMessages, ["timeout"], ["ask-all-voters"] * 2),
+        (DropsHeldMessages, ["timeout", "propose"], []),
+    ],
+)
+def test_a_duty_waits_for_the_disk_unless_another_input_comes_first(
+    server: Any, inputs: list[Any], neglects: list[str]
+) -> None:
+    cluster = AdapterCluster(adapter_of(server), ClusterSetup(options=ClusterOptions(pending_writes=True)))
+    for do in inputs:
+        cluster.execute_at(do, "1")
+    assert not neglected(cluster)
+    complete(complete_writes(cluster, "1"))
+    assert neglected(cluster) == neglects
+
+
+def test_an_option_may_switch_off_check_quorum_unless_it_is_promised() -> None:
+    duty = DUTIES["step-down-without-a-quorum"]
+    assert duty.applies({"check_quorum"}, ())
+    assert not duty.applies({"check_quorum"}, (), has_options=True)
+    assert duty.applies({"check_quorum"}, {duty.name}, has_options=True)
+
+
+def test_a_heartbeat_that_was_lost_demands_no_progress() -> None:
+    cluster = led_by_1(ReferenceAdapter())
+    cluster.execute_at("propose", "1")
+    for _ in range(10):
+        cluster.execute_at("heartbeat", "1")
+    assert not neglected(cluster)
