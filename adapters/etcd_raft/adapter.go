@@ -219,7 +219,9 @@ func (a *adapter) Receive(m raftMessage) {
 }
 
 func (a *adapter) Read(name string) {
-	if !a.refusesReads() {
+	if a.refusesReads() {
+		a.host.Refuse(name)
+	} else {
 		a.node.ReadIndex([]byte(name))
 	}
 	a.work()
@@ -230,7 +232,11 @@ func (a *adapter) admitForwardedRead(name string) bool {
 	if a.dropsRepeatedReads {
 		a.seenReads[name] = true
 	}
-	return !isRepeated && !a.refusesReads()
+	if a.refusesReads() {
+		a.host.Refuse(name)
+		return false
+	}
+	return !isRepeated
 }
 
 // refusesReads makes the check that the library skips for a sole voter (thesis 6.4, step 1).

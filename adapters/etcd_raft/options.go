@@ -32,6 +32,7 @@ var options = map[string][]int{
 	"report_unreachable":    {0, 1},
 	"durable_state_machine": {0, 1},
 	"lazy_sync":             {0, 1},
+	"plain_ready":           {0, 1},
 }
 
 const noLimit = math.MaxInt
@@ -61,6 +62,31 @@ func configFor(host *kit.Host[raftMessage], config raft.Config) raft.Config {
 		config.CheckQuorum = false
 	}
 	// Only this mode lets the application report applied entries separately from written entries.
-	config.AsyncStorageWrites = config.AsyncStorageWrites || host.LaggingApply
+	isAsync := config.AsyncStorageWrites && (host.PendingWrites || host.Options["plain_ready"] == 0)
+	config.AsyncStorageWrites = isAsync || host.LaggingApply
 	return config
+}
+
+// Promises returns the optional duties that the library fulfils with the options of this run.
+func (a *adapter) Promises() []string {
+	promises := []string{
+		"vote-as-a-learner", "answer-an-old-candidate", "wait-after-a-vote", "announce-the-election",
+		"begin-with-a-no-op", "forward-reads", "forward-transfers", "finish-a-transfer", "hold-writes-during-a-transfer",
+		"serve-early-reads", "serve-late-reads", "vote-for-an-unknown-server", "follow-an-unknown-leader",
+		"apply-changes-before-campaigning",
+	}
+	promise := func(isKept bool, duties ...string) {
+		if isKept {
+			promises = append(promises, duties...)
+		}
+	}
+	promise(a.config.CheckQuorum, "step-down-without-a-quorum", "ignore-disruptive-servers")
+	promise(a.config.CheckQuorum || a.config.PreVote, "answer-an-old-leader")
+	promise(a.config.StepDownOnRemoval, "step-down-when-removed")
+	promise(!a.config.DisableProposalForwarding, "forward-writes")
+	promise(a.host.Options["max_uncommitted_bytes"] == 0, "pipeline-writes")
+	promise(a.host.Options["entries_per_proposal"] == 1, "append-or-refuse-writes")
+	// A follower that is taken for unreachable is probed, one message per heartbeat.
+	promise(!a.isOn("report_unreachable"), "send-entries-at-once", "send-commits-at-once", "send-committed-changes-at-once")
+	return promises
 }

@@ -20,8 +20,8 @@ var changeTypes = map[string]pb.ConfChangeType{
 var padding = strings.Repeat(" ", 32)
 
 func (a *adapter) Propose(value string) {
-	if !a.proposeInBatch(value, pb.EntryNormal, a.payload(value)) {
-		_ = a.node.Propose(a.payload(value))
+	if !a.proposeInBatch(value, pb.EntryNormal, a.payload(value)) && a.node.Propose(a.payload(value)) != nil {
+		a.host.Refuse(value)
 	}
 	a.work()
 }

@@ -102,7 +102,8 @@ func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
 	host := &Host[M]{
 		ID: c.names.id(name), FirstMembers: c.names.ids(c.begun.Servers), Spares: c.names.ids(c.begun.Spares),
 		PreVote: c.begun.PreVote, Batch: c.begun.Batch, Seed: c.begun.Seed, Options: c.begun.Options,
-		LaggingApply: c.begun.LaggingApply, Ticks: c.begun.Ticks, clock: c.library.Clock,
+		LaggingApply: c.begun.LaggingApply, PendingWrites: c.begun.PendingWrites, Ticks: c.begun.Ticks,
+		clock: c.library.Clock,
 	}
 	return &member[M]{
 		server: c.library.New(host), host: host, names: c.names, can: c.library.Can, messages: sent,

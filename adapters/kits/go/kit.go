@@ -139,10 +139,11 @@ type Host[M any] struct {
 	Batch        int  // the most entries in one AppendEntries; 0 leaves it to the adapter
 	HearsLeader  bool // for the present message: whether the server has heard from a leader recently
 
-	Seed         int64          // for the library's random numbers
-	Options      map[string]int // this run's value for each of Library.Options
-	LaggingApply bool           // whether committed entries must wait for Apply
-	Ticks        bool           // whether the library's own timers run, driven by Tick
+	Seed          int64          // for the library's random numbers
+	Options       map[string]int // this run's value for each of Library.Options
+	LaggingApply  bool           // whether committed entries must wait for Apply
+	PendingWrites bool           // whether a write waits for the judge to complete it
+	Ticks         bool           // whether the library's own timers run, driven by Tick
 
 	clock        *Clock
 	sent         []envelope[M]

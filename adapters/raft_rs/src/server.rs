@@ -11,7 +11,7 @@ use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use crate::disk::{Cache, Disk};
 use crate::process::Process;
-use crate::settings::{is_on, priority, Flags, CLOCK, ELECTION_TICKS};
+use crate::settings::{is_on, priority, promises, Flags, CLOCK, ELECTION_TICKS};
 use crate::words;
 
 pub type Host = kit::Host<Adapter>;
@@ -124,6 +124,10 @@ fn report_transport(node: &mut RawNode<Cache>, setup: &Setup) {
 impl Server for Adapter {
     type Message = Message;
 
+    fn promises(&self, setup: &Setup) -> Vec<&'static str> {
+        promises(setup, self.flags)
+    }
+
     fn start(&mut self, host: &mut Host) {
         self.process.insert(Process::start(&self.disk, &host.setup, self.flags)).work(&mut self.disk, host);
     }
@@ -176,7 +180,11 @@ impl Server for Adapter {
     }
 
     fn propose(&mut self, host: &mut Host, value: &str) {
-        self.call(host, |node, _| _ = node.propose(Vec::new(), value.into()));
+        self.step(host, |process, _, host| {
+            if process.node.propose(Vec::new(), value.into()).is_err() {
+                host.refuse(value);
+            }
+        });
     }
 
     fn receive(&mut self, host: &mut Host, mut message: Message) {

@@ -124,3 +124,23 @@ pub fn config(setup: &Setup, flags: Flags, applied: u64) -> Config {
         ..Default::default()
     }
 }
+
+/// Return the optional duties that the library fulfils with the options of a run.
+pub fn promises(setup: &Setup, flags: Flags) -> Vec<&'static str> {
+    let config = config(setup, flags, 0);
+    // A follower that is taken for unreachable, or whose entries are still being fetched, gets its messages later.
+    let sends_at_once = !is_on(setup, "report_unreachable") && !is_on(setup, "fetch_entries_later");
+    let duties: [(bool, &[&str]); 10] = [
+        (true, &["answer-an-old-candidate", "wait-after-a-vote", "begin-with-a-no-op", "append-or-refuse-writes"]),
+        (true, &["forward-writes", "forward-reads", "forward-transfers", "serve-late-reads"]),
+        (true, &["vote-as-a-learner", "finish-a-transfer", "hold-writes-during-a-transfer"]),
+        (true, &["vote-for-an-unknown-server", "follow-an-unknown-leader", "apply-changes-before-campaigning"]),
+        (config.check_quorum, &["step-down-without-a-quorum", "ignore-disruptive-servers"]),
+        (config.check_quorum || config.pre_vote, &["answer-an-old-leader"]),
+        (flags.step_down_on_removal, &["step-down-when-removed"]),
+        (config.max_uncommitted_size == NO_LIMIT, &["pipeline-writes"]),
+        (sends_at_once, &["announce-the-election", "send-entries-at-once", "send-committed-changes-at-once"]),
+        (sends_at_once && !config.skip_bcast_commit, &["send-commits-at-once"]),
+    ];
+    duties.into_iter().filter(|(is_kept, _)| *is_kept).flat_map(|(_, names)| names).copied().collect()
+}
