@@ -334,8 +334,9 @@ class AdapterCluster:
         executed = self.executed[-1]
         self._record(executed, response.steps)
         if self._is_judged and self.violation is None:
-            neglects = self.duties.observe(event, message, response.steps, self._view_of(event.server))
-            executed.deviations.extend(map(self.deviation_of, neglects))
+            known = len(self.duties.neglects)
+            self.duties.observe(len(self.executed) - 1, event, message, response.steps, self._view_of(event.server))
+            executed.deviations.extend(map(self.deviation_of, self.duties.neglects[known:]))
 
     def _view_of(self, server: str) -> ReportedServer:
         state = self.states[server]

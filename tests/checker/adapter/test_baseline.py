@@ -80,7 +80,7 @@ def test_the_name_of_an_action_allows_no_unsafe_guard() -> None:
 
 
 def test_an_unknown_name_is_refused_before_the_adapter_starts() -> None:
-    with pytest.raises(UsageError, match="unknown guard or action 'Timeouts'"):
+    with pytest.raises(UsageError, match="unknown guard, action or duty 'Timeouts'"):
         judge_adapter("no-such-program", allow=["Timeouts"])
 
 
@@ -145,7 +145,7 @@ INVALID = {
     "no guard": (b"[[accept]]", "missing required field `guard`"),
     "unknown field": (b'[[accept]]\nguard = "skip-terms"\nrol = "leader"', "unknown field `rol`"),
     "unknown role": (b'[[accept]]\nguard = "skip-terms"\nrole = "king"', "'king'"),
-    "unknown guard": (b'[[accept]]\nguard = "skip-term"', "entry 1: unknown guard or action 'skip-term'"),
+    "unknown guard": (b'[[accept]]\nguard = "skip-term"', "entry 1: unknown guard, action or duty 'skip-term'"),
     "an action": (b'[[accept]]\nguard = "Timeout"', "expected the name of one guard"),
     "a property": (b'[[accept]]\nguard = "Election Safety"', "entry 1: "),
     "deep": (b"a = " + b"[" * 5_000, "invalid baseline"),

@@ -30,11 +30,13 @@ class Due(NamedTuple):
         is_met: Whether the server has done what it had to.
         peer: The other server that is concerned, if there is one.
         since: The position of the earliest event on which the duty rests, if that is not in the present turn.
+        is_met_later: Gives a leader a few heartbeat rounds: the duty is also met by a later turn that passes this test.
     """
 
     is_met: bool
     peer: str | None = None
     since: int | None = None
+    is_met_later: Callable[[Turn], bool] | None = None
 
 
 Rule = Callable[[Turn], Iterator[Due]]
@@ -59,6 +61,7 @@ class Duty:
         laws: The laws of our liveness proof that the duty stands for.
         needs: The capability or the promise that implies the duty, or "" if every library has it.
         is_optional: Whether the duty applies only to an adapter that promises it.
+        waits_for_disk: False if the duty is judged right after the input, whatever writes are pending.
     """
 
     rule: Rule
@@ -69,6 +72,7 @@ class Duty:
     laws: tuple[str, ...]
     needs: str
     is_optional: bool
+    waits_for_disk: bool
 
     @property
     def name(self) -> str:
@@ -94,6 +98,7 @@ def duty(
     laws: tuple[str, ...] = (),
     needs: str = "",
     is_optional: bool = False,
+    waits_for_disk: bool = True,
 ) -> Callable[[Rule], Duty]:
     """Make a rule a duty. The arguments are the attributes of `Duty`."""
-    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, needs, is_optional)
+    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, needs, is_optional, waits_for_disk)

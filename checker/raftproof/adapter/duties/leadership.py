@@ -266,7 +266,7 @@ class TermInOffice:
         if turn.event.do in ("change", "change_voters") and turn.event.to != "removed":
             self.invited.update(filter(None, (turn.event.member, *turn.event.add)))
         request = turn.request
-        if request and request.event.do == "read" and turn.is_clear and not turn.is_repeated:
+        if request and request.event.do == "read" and turn.has_arrived and not turn.is_repeated:
             self._note_read(turn, request)
         self._note_transfer(turn)
 

@@ -2,17 +2,23 @@
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
 from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.duties.definition import Duty, Turn
-from raftproof.adapter.duties.history import VOTE_REQUESTS, RunHistory, RunTime
+from raftproof.adapter.duties.definition import Due, Duty, Turn
+from raftproof.adapter.duties.history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
 from raftproof.adapter.duties.memory import ServerMemory
 from raftproof.adapter.duties.turns import Input
 from raftproof.adapter.duties.views import ReportedServer
 from raftproof.adapter.protocol import ClusterEvent
 from raftproof.oracle import steps as msg
+
+GRACE_ROUNDS = 2
+"""The heartbeat rounds that a leader may take to append a request: it may batch writes, or first check on a learner."""
+
+ROUTINE_INPUTS = ("heartbeat", "tick", "read", "apply", *TO_LEADER)
 
 DutyCounts = Counter[tuple[str, bool, bool]]
 """How often duties fell due, by a duty's name, whether it applied to the run, and whether it was met."""
@@ -22,8 +28,8 @@ class Neglect(NamedTuple):
     """A duty that was not met.
 
     Attributes:
-        event: The input of the turn.
-        position: The position of the turn's last event in the run.
+        event: The input at which the duty fell due.
+        position: The position in the run of the event after which the duty was overdue.
         since: The position of the earliest event on which the duty rests.
     """
 
@@ -37,10 +43,32 @@ class Neglect(NamedTuple):
         return f"server {self.event.server} {self.duty.neglect.format(peer=self.peer)}"
 
 
+@dataclass
+class GracePeriod:
+    """A duty that a leader has not met in the turn in which it fell due, but may still meet."""
+
+    duty: Duty
+    due: Due
+    began: Turn
+    round_start: int | None = None
+    rounds: int = 0
+
+    def is_over(self, turn: Turn) -> bool:
+        """Count the rounds that a quorum and the concerned member answer, and return whether they were enough."""
+        if turn.is_heartbeat:
+            link = turn.leadership.links.get(self.due.peer or "")
+            answers = [turn.leadership.answered_by_quorum(turn), *([link.answered] if link else [])]
+            if self.round_start is not None:
+                self.rounds += all(answer and answer.position >= self.round_start for answer in answers)
+            self.round_start = turn.at.position
+        return self.rounds == GRACE_ROUNDS
+
+
 @cache
-def duties_at(input: Input, is_leader: bool) -> list[Duty]:
+def duties_at(input: Input, is_leader: bool, waits_for_disk: bool) -> list[Duty]:
     subjects = ("any", "leader" if is_leader else "other")
-    return [duty for duty in DUTIES.values() if duty.subject in subjects and (input in duty.inputs or not duty.inputs)]
+    duties = (duty for duty in DUTIES.values() if duty.subject in subjects and duty.waits_for_disk == waits_for_disk)
+    return [duty for duty in duties if input in duty.inputs or not duty.inputs]
 
 
 class DutyMonitor:
@@ -61,6 +89,7 @@ class DutyMonitor:
         self._memories: dict[str, ServerMemory] = {}
         self._ticks: Counter[str] = Counter()
         self._open_turns: dict[str, Turn] = {}
+        self._grace_periods: dict[str, GracePeriod] = {}
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
         """Some libraries stop for good when they see their own removal, so these servers have no duties."""
@@ -71,22 +100,28 @@ class DutyMonitor:
         for message in (message for step in steps for message in step.sends):
             self.history.add(message, RunTime(self._position, 0))
 
-    def has_pending_reads(self, leader: str) -> bool:
+    def has_open_requests(self, leader: str) -> bool:
+        """Return whether a few more heartbeat rounds would decide a duty towards a client."""
         leadership = self._memories[leader].leadership
-        return leadership is not None and bool(leadership.reads)
+        return leadership is not None and (bool(leadership.reads) or leader in self._grace_periods)
 
     def observe(
-        self, event: ClusterEvent, message: msg.Message | None, steps: Sequence[msg.TraceStep], view: ReportedServer
-    ) -> list[Neglect]:
-        """Add an event with its delivered message, its steps, and its server after them. Return the new neglects."""
-        self._position += 1
+        self,
+        position: int,
+        event: ClusterEvent,
+        message: msg.Message | None,
+        steps: Sequence[msg.TraceStep],
+        view: ReportedServer,
+    ) -> None:
+        """Add the event at a position in the run, with its delivered message, its steps, and its server after them."""
+        self._position = position
         server, history = event.server, self.history
         self._ticks[server] += event.do == "tick"
         turn = self._open_turns.pop(server, None)
         if turn is None or event.do not in ("sync", "complete"):
             if turn is not None:
                 turn.is_clear = False
-                turn.memory.note(turn)
+                self._end_turn(turn)
             turn = self._begin_turn(event, message, steps)
         turn.after = history.views[server] = view
         for step in steps:
@@ -99,57 +134,80 @@ class DutyMonitor:
             self._removed.add(server)
             turn.is_clear &= turn.before.role == "leader"
         if turn.begins_campaign or event.do == "timeout":
-            history.campaigned[server] = self._position
+            history.campaigned[server] = position
         if event.do in ("crash", "restart", "fail") or event.crash_after is not None:
             self._forget(turn)
-        elif view.pending:
+            return
+        if turn.has_arrived and turn.at.position == position:
+            self._check(turn, waits_for_disk=False)
+        if view.pending:
             self._open_turns[server] = turn
         else:
-            return self._end_turn(turn)
-        return []
+            self._end_turn(turn)
 
     def _begin_turn(self, event: ClusterEvent, message: msg.Message | None, steps: Sequence[msg.TraceStep]) -> Turn:
         server, history = event.server, self.history
         history.has_transfers |= event.do == "transfer"
         if event.do in ("timeout", "check_quorum"):
             history.timed_out[server] = self._position
-        view = history.views[server]
+        view, memory = history.views[server], self._memories[server]
         received = history.record_of(message) if message else None
         # A transport with connections drops the messages that were sent before their receiver started.
-        may_be_dropped = received is not None and (not steps or received.at.position < history.started[server])
-        is_clear = not (may_be_dropped or view.pending or server in history.down or server in self._removed)
+        is_dropped = received is not None and received.at.position < history.started[server]
+        is_stopped = server in history.down or server in self._removed or not (steps or view.is_member(server))
+        is_unknown_leader = view.role == "leader" and memory.leadership is None  # a sole voter may start as one
+        has_arrived = not (is_dropped or is_stopped or is_unknown_leader)
         is_repeated = message is not None and message.id in self._delivered
         if message is not None:
             self._delivered.add(message.id)
         at = RunTime(self._position, self._ticks[server])
-        return Turn(event, at, received, is_repeated, is_clear, history, view, view, memory=self._memories[server])
+        is_clear = has_arrived and not view.pending
+        return Turn(event, at, received, is_repeated, has_arrived, is_clear, history, view, view, memory=memory)
 
     def _forget(self, turn: Turn) -> None:
         """Begin a new memory for a server that crashes, restarts, or may stop because a write has failed."""
         server, history = turn.server, self.history
         self._memories[server] = ServerMemory(lease_tick=turn.at.tick, timer_tick=turn.at.tick)
+        self._grace_periods.pop(server, None)
         history.started[server] = self._position
         if turn.event.do == "restart" and turn.event.crash_after is None:
             history.down.discard(server)
         else:
             history.down.add(server)
 
-    def _end_turn(self, turn: Turn) -> list[Neglect]:
-        is_leader = turn.before.role == "leader"
-        turn.is_clear &= not is_leader or turn.memory.leadership is not None  # a sole voter may start as a leader
-        neglects = []
-        for duty in duties_at(turn.input, is_leader) if turn.is_clear else ():
-            for is_met, peer, since in duty.rule(turn):
-                applies = duty.name in self._applying
-                self.counts[duty.name, applies, is_met] += 1
-                if applies and not is_met:
-                    since = turn.at.position if since is None else since
-                    neglects.append(Neglect(duty, turn.event, peer, self._position, since))
+    def _end_turn(self, turn: Turn) -> None:
+        grace = self._grace_periods.pop(turn.server, None)
+        # After any other input, such as a timeout or a transfer, the leader may have a reason to refuse.
+        if grace and turn.is_clear and turn.stays_leader and turn.input in (grace.began.input, *ROUTINE_INPUTS):
+            self._continue_grace(grace, turn)
+        if turn.is_clear:
+            self._check(turn, waits_for_disk=True)
         turn.memory.note(turn)
         if turn.is_clear:
             self._explain_messages(turn)
-        self.neglects += neglects
-        return neglects
+
+    def _check(self, turn: Turn, waits_for_disk: bool) -> None:
+        for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
+            for due in duty.rule(turn):
+                if due.is_met or due.is_met_later is None or turn.refused:
+                    self._count(duty, due, turn)
+                else:
+                    self._grace_periods.setdefault(turn.server, GracePeriod(duty, due, turn))
+
+    def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
+        assert grace.due.is_met_later is not None
+        is_met = grace.due.is_met_later(turn)
+        if is_met or grace.is_over(turn):
+            self._count(grace.duty, grace.due._replace(is_met=is_met), grace.began)
+        else:
+            self._grace_periods[turn.server] = grace
+
+    def _count(self, duty: Duty, due: Due, turn: Turn) -> None:
+        applies = duty.name in self._applying
+        self.counts[duty.name, applies, due.is_met] += 1
+        if applies and not due.is_met:
+            since = turn.at.position if due.since is None else due.since
+            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, since))
 
     def _explain_messages(self, turn: Turn) -> None:
         """Record where the messages of a clear turn come from."""

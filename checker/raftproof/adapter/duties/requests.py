@@ -18,6 +18,10 @@ def gets_write(turn: Turn) -> bool:
     return are_members and turn.leadership.has_lease(turn)
 
 
+def appends_soon(turn: Turn, peer: str | None = None) -> Due:
+    return Due(turn.appends, peer, is_met_later=lambda later: later.appends)
+
+
 @duty(
     "leader",
     "propose",
@@ -26,9 +30,9 @@ def gets_write(turn: Turn) -> bool:
     laws=("appends_writes",),
 )
 def append_writes(turn: Turn) -> Iterator[Due]:
-    """An idle leader appends a client's write."""
+    """An idle leader appends a client's write, at the latest after two heartbeat rounds."""
     if gets_write(turn) and turn.before.is_idle and not turn.leadership.was_asked_to_transfer:
-        yield Due(turn.appends)
+        yield appends_soon(turn)
 
 
 @duty(
@@ -37,6 +41,7 @@ def append_writes(turn: Turn) -> Iterator[Due]:
     neglect="does not append a write while earlier ones are in flight",
     source="thesis 10.2.2",
     is_optional=True,
+    waits_for_disk=False,
 )
 def pipeline_writes(turn: Turn) -> Iterator[Due]:
     """A leader appends a write at once, even if earlier entries are not yet committed or applied."""
@@ -88,7 +93,7 @@ def forward_writes(turn: Turn) -> Iterator[Due]:
 def append_forwarded_writes(turn: Turn) -> Iterator[Due]:
     """An idle leader appends a write that a follower has forwarded in its term."""
     if gets_write(turn) and turn.before.is_idle and turn.request and turn.request.term == turn.before.term:
-        yield Due(turn.appends, turn.sender)
+        yield appends_soon(turn, turn.sender)
 
 
 # Membership changes
@@ -99,11 +104,18 @@ def is_ready(turn: Turn) -> bool:
     return turn.before.is_idle and turn.leadership.has_committed(turn.before) and turn.leadership.has_lease(turn)
 
 
+def appends_change(turn: Turn) -> bool:
+    """Return whether a leader appends a change, or has begun to bring a new server up to date (thesis 4.2.1)."""
+    newcomers = filter(turn.before.is_unknown, turn.others)
+    is_appended = turn.after.has_change_in(turn.before.state.last, turn.after.state.last)
+    return is_appended or any(map(turn.sends_to, newcomers))
+
+
 def is_plain_change(turn: Turn) -> bool:
-    """Return whether a change only adds new servers or removes followers, and leaves two voters.
+    """Return whether a change only adds new servers, promotes learners or removes followers, and leaves two voters.
 
     Libraries refuse other changes for reasons of their own, such as the return of a server that was once removed. One
-    that has learners may also insist that each new server begins as a learner, and take its time to promote it.
+    that has learners may also insist that each new server begins as a learner.
     """
     event, leader = turn.event, turn.before
     (members,) = leader.configurations
@@ -111,7 +123,7 @@ def is_plain_change(turn: Turn) -> bool:
     removed = named if event.to == "removed" else set(event.remove)
     added = set(event.add) if event.to in (None, "removed") else named
     is_usual_role = event.to == "learner" or "learners" not in turn.history.can
-    may_add = set(filter(leader.is_unknown, turn.others)) if is_usual_role else set()
+    may_add = set(filter(leader.is_unknown, turn.others)) if is_usual_role else members.learners
     may_remove = (members.voters | members.learners) - {turn.server}
     voters = (members.voters | (set() if event.to == "learner" else added)) - removed
     has_voters = (len(voters) >= 2 or not removed) and turn.server in members.voters and not members.outgoing
@@ -128,15 +140,13 @@ def is_plain_change(turn: Turn) -> bool:
     needs="change",
 )
 def accept_a_change(turn: Turn) -> Iterator[Due]:
-    """An idle leader whose members are all up to date accepts a change that adds a server or removes a follower."""
+    """An idle leader whose members are up to date accepts a change that adds, promotes or removes another server."""
     leader, leadership = turn.before, turn.leadership
     is_busy = leadership.transfer or leadership.is_preparing_change or len(leader.configurations) > 1
     if is_busy or not (is_ready(turn) and is_plain_change(turn)):
         return
     if all(leadership.match_index(leader, peer) == leader.state.last for peer in leadership.links):
-        is_appended = turn.after.has_change_in(leader.state.last, turn.after.state.last)
-        # A leader may first bring a new server up to date (thesis 4.2.1).
-        yield Due(is_appended or any(map(turn.sends_to, (turn.event.member, *turn.event.add))), turn.event.member)
+        yield Due(appends_change(turn), turn.event.member, is_met_later=appends_change)
 
 
 # Reads

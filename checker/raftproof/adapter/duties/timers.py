@@ -49,7 +49,10 @@ def waits_since(reset: RunTime | None, turn: Turn) -> Iterator[Due]:
 )
 def wait_after_a_heartbeat(turn: Turn) -> Iterator[Due]:
     """Each message of its leader resets a follower's election timer."""
-    yield from waits_since(turn.memory.heard_leader, turn)
+    leader = turn.history.views.get(turn.memory.leader or "")
+    # A follower need not wait for a leader that it knows to be leaving.
+    if leader and leader.role == "leader" and leader.term == turn.before.term and turn.before.is_voter(leader.name):
+        yield from waits_since(turn.memory.heard_leader, turn)
 
 
 @duty(

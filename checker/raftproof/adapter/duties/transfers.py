@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from raftproof.adapter.duties.definition import Due, Turn, duty
 from raftproof.adapter.duties.elections import deserves_vote, grants_vote
-from raftproof.adapter.duties.requests import forwards_request, gets_write, is_ready
+from raftproof.adapter.duties.requests import appends_soon, forwards_request, gets_write, is_ready
 from raftproof.oracle import steps as msg
 
 SOURCE = "thesis 3.10"
@@ -84,7 +84,7 @@ def hold_writes_during_a_transfer(turn: Turn) -> Iterator[Due]:
 def give_up_a_transfer(turn: Turn) -> Iterator[Due]:
     """A leader whose transfer has not ended within an election timeout accepts writes again, or steps down."""
     if gets_write(turn) and turn.before.is_idle and turn.leadership.was_asked_to_transfer:
-        yield Due(turn.appends)
+        yield appends_soon(turn)
 
 
 @duty(

@@ -1,8 +1,8 @@
 """A *turn* is one input of a server with everything that follows from it there. Duties are rules about turns.
 
 With pending writes, a turn lasts until the disk has caught up, because a server may hold back its messages until then.
-A turn is *clear* if its effects are known to belong to its input. No duty falls due in any other turn: when a second
-input arrives before the disk has caught up, when the server crashes, or when the adapter may have dropped the input.
+A turn is *clear* if its effects are known to belong to its input. Few duties fall due in any other turn: when a
+second input arrives before the disk has caught up, when the server crashes, or when the input may have been dropped.
 """
 
 from dataclasses import dataclass, field
@@ -31,6 +31,7 @@ class ObservedTurn:
         at: When the turn began. The tick of a turn is counted already.
         received: The delivered message.
         is_repeated: Whether that message has been delivered before.
+        has_arrived: Whether the input has certainly reached a running library, even if the turn is not clear.
         refused: The clients' requests that the server has refused in this turn.
     """
 
@@ -38,6 +39,7 @@ class ObservedTurn:
     at: RunTime
     received: SentMessage | None
     is_repeated: bool
+    has_arrived: bool
     is_clear: bool
     history: RunHistory
     before: ReportedServer

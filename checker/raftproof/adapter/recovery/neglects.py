@@ -1,7 +1,6 @@
 """Relate the neglected duties of a run to its recovery: as the cause of a standstill, or of a needless election."""
 
-from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.duties import elections, replication, requests, timers, transfers
@@ -10,15 +9,15 @@ from raftproof.adapter.duties.monitor import Neglect
 from raftproof.adapter.recovery.goals import Goal, UnmetGoal
 
 TO_CATCH_UP = (
-    timers.send_heartbeats,
     replication.follow_the_leader,
     replication.follow_an_unknown_leader,
     replication.acknowledge_all_entries,
     replication.back_off,
+    timers.send_heartbeats,
     replication.replicate_in_time,
 )
 
-NEEDED_DUTIES: Mapping[Goal, Collection[Duty]] = {
+NEEDED_DUTIES: Mapping[Goal, Sequence[Duty]] = {
     "election": (
         elections.campaign_at_timeout,
         elections.ask_all_voters,
@@ -34,9 +33,9 @@ NEEDED_DUTIES: Mapping[Goal, Collection[Duty]] = {
     ),
     "commit": (requests.append_writes, transfers.give_up_a_transfer, replication.commit_in_time, *TO_CATCH_UP),
     "catch-up": (elections.adopt_a_newer_term, elections.answer_an_old_leader, *TO_CATCH_UP),
-    "read": (requests.serve_reads, timers.send_heartbeats),
+    "read": (requests.serve_reads,),
 }
-"""For each goal, the duties whose neglect can keep a cluster from reaching it."""
+"""For each goal, the duties whose neglect can keep a cluster from reaching it, the most specific first."""
 
 GOALS_OF_A_LEADER: Mapping[Duty, Goal] = {timers.send_heartbeats: "stability", requests.accept_a_change: "change"}
 """The duties that an idle leader may neglect in every term, but not only until it has been elected again.
@@ -45,21 +44,20 @@ For example, a library with an external failure detector needs no heartbeats.
 """
 
 
-def find_cause(cluster: AdapterCluster, goal: Goal, live: Collection[str], start: int) -> Neglect | None:
+def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], start: int) -> Neglect | None:
     """Return the neglect that explains why a recovery from the position `start` has missed a goal.
 
-    This is the most frequent one of the recovery, or else the last one before it.
+    It must concern the server that has missed the goal, and happen in the recovery or be the last thing before it.
     """
-    relevant = [
-        neglect
-        for neglect in cluster.duties.neglects
-        if neglect.duty in NEEDED_DUTIES.get(goal, ()) and {neglect.event.server, neglect.peer} <= {*live, None}
-    ]
-    # Almost any neglect in replication also keeps a follower from making progress.
-    relevant = [neglect for neglect in relevant if neglect.duty is not replication.replicate_in_time] or relevant
-    recent = [neglect for neglect in relevant if neglect.position >= start] or relevant[-1:]
-    times = Counter(neglect.duty for neglect in recent)
-    return max(recent, key=lambda neglect: times[neglect.duty], default=None)
+
+    def is_relevant(neglect: Neglect) -> bool:
+        concerned = {neglect.event.server, neglect.peer or neglect.event.server}
+        is_recent = neglect.position >= start - 1
+        return is_recent and concerned <= set(live) and (not unmet.server or unmet.server in concerned)
+
+    relevant = list(filter(is_relevant, cluster.duties.neglects))
+    duties = NEEDED_DUTIES.get(unmet.goal, ())
+    return next((neglect for duty in duties for neglect in relevant if neglect.duty is duty), None)
 
 
 def find_disturbance(cluster: AdapterCluster, start: int) -> tuple[UnmetGoal, int] | None:
@@ -81,6 +79,7 @@ def find_disturbance(cluster: AdapterCluster, start: int) -> tuple[UnmetGoal, in
             for position in range(neglect.position, len(executed)):
                 if executed[position].event.server == peer and executed[position].fired_timer == "timeout":
                     return UnmetGoal("stability", server, neglect), position + 1
-        if neglect.duty is transfers.vote_for_a_successor and cluster.states[peer].role == "candidate":
-            return UnmetGoal("transfer", peer, neglect), len(executed)
+        successor = {transfers.take_over: server, transfers.vote_for_a_successor: peer}.get(neglect.duty)
+        if successor and cluster.states[successor].role in ("candidate", "pre-candidate"):
+            return UnmetGoal("transfer", successor, neglect), len(executed)
     return None

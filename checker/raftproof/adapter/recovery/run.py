@@ -30,7 +30,7 @@ INSISTING_ROUNDS = 2
 """Multiplied by the patience: the rounds in which a request is repeated to a recovered leader that neglects it."""
 
 SETTLING_ROUNDS = READ_ROUNDS + 3
-"""The most rounds in which a recovery waits for earlier reads. The leader may first have to commit."""
+"""The most rounds in which a recovery waits for earlier requests. The leader may first have to commit."""
 
 MAX_LOOP_EVENTS = 30
 
@@ -95,17 +95,17 @@ class Recovery:
         if disturbance := find_disturbance(self._cluster, self._start):
             unmet, end = disturbance
         elif unmet and not unmet.cause:
-            unmet = unmet._replace(cause=find_cause(self._cluster, unmet.goal, schedule.live, self._start))
+            unmet = unmet._replace(cause=find_cause(self._cluster, unmet, schedule.live, self._start))
         return self._standstill(unmet, end) if unmet and schedule.is_recovery_owed() else None
 
     def _may_go_on(self) -> bool:
         return self._schedule.is_recovery_owed() and not find_disturbance(self._cluster, self._start)
 
     def _settle(self) -> None:
-        """Let the reads that a leader has got become overdue. A new request would heal many bugs that lose one."""
+        """Let the requests that a leader has got become overdue. A new one would heal many bugs that lose one."""
         for _ in range(SETTLING_ROUNDS):
             leader = self._schedule.established_leader() if self._may_go_on() else None
-            if leader is None or not self._cluster.duties.has_pending_reads(leader):
+            if leader is None or not self._cluster.duties.has_open_requests(leader):
                 return
             self._schedule.run_round(is_late=False)
 
@@ -180,6 +180,7 @@ class Recovery:
         known = len(cluster.duties.neglects)
         cluster.execute_at(server=leader, **request)
         complete(complete_writes(cluster, [leader]))
+        self._settle()
         neglects = (neglect for neglect in cluster.duties.neglects[known:] if neglect.duty in GOALS_OF_A_LEADER)
         return next((neglect for neglect in neglects if neglect.peer in self._schedule.live), None)
 

@@ -20,6 +20,6 @@ AllowOption = Annotated[
         "GUARD",
         "Accept steps that break this guard (repeatable). A guard is a precondition of an action in the Raft "
         "specification; copy its name from the report. You can also give the name of an action, such as Timeout, to "
-        "waive all its guards except the safety-critical ones.",
+        "waive all its guards except the safety-critical ones. For an adapter, you can also name a neglected duty.",
     ),
 ]

@@ -189,5 +189,10 @@ def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) ->
             allowed.update(HARMLESS.get(name, ()))
         else:
             advice = "`raftproof docs reference/guards` lists the names for --allow"
-            raise unknown_name("guard or action", name, [*GUARDS, *ACTIONS, *other_names], advice)
+            raise unknown_name(
+                "guard, action or duty" if other_names else "guard or action",
+                name,
+                [*GUARDS, *ACTIONS, *other_names],
+                advice,
+            )
     return frozenset(allowed)

@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
 from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.duties.catalogue import DUTIES
@@ -148,7 +150,7 @@ def test_a_read_waits_for_a_lagging_state_machine() -> None:
     for _ in range(5):
         cluster.execute_at("heartbeat", "1")
         commits_write(cluster, "1", "123")
-    assert cluster.duties.has_pending_reads("1")
+    assert cluster.duties.has_open_requests("1")
     assert (recover(cluster), neglected(cluster)) == (None, [])
 
 
@@ -190,3 +192,111 @@ def test_a_heartbeat_that_was_lost_demands_no_progress() -> None:
     for _ in range(10):
         cluster.execute_at("heartbeat", "1")
     assert not neglected(cluster)
+
+
+class StopsAtAFailedWrite(QueuedServer):
+    def failed(self, writes: Any) -> None:
+        raise OSError("the disk has failed")
+
+    def check_quorum(self) -> None:
+        pass
+
+
+def test_a_neglect_keeps_its_event_after_a_server_has_stopped() -> None:
+    cluster = led_by_1(adapter_of(StopsAtAFailedWrite), pending_writes=True)
+    cluster.execute_at("timeout", "3")
+    cluster.execute_at("fail", "3")
+    cluster.execute_at("check_quorum", "1")
+    assert [cluster.executed[neglect.position].event.do for neglect in cluster.duties.neglects] == ["check_quorum"]
+    assert list(cluster.deviations) == ["step-down-without-a-quorum"]
+
+
+class IgnoresRequestsWhileWriting(QueuedServer):
+    def read(self, name: str) -> None:
+        if not self.host.writes:
+            super().read(name)
+
+    def propose(self, value: str) -> None:
+        if not self.host.writes:
+            super().propose(value)
+
+
+@pytest.mark.parametrize(("request_kind", "duty"), [("read", "serve-reads"), ("propose", "pipeline-writes")])
+def test_a_busy_disk_is_no_reason_to_lose_a_request(request_kind: Any, duty: str) -> None:
+    cluster = led_by_1(adapter_of(IgnoresRequestsWhileWriting), pending_writes=True)
+    cluster.execute_at("propose", "1")
+    cluster.execute_at(request_kind, "1")
+    assert recover(cluster, tests_leader=False) is None
+    assert duty in neglected(cluster)
+
+
+class AppendsAtHeartbeats(ReferenceServer):
+    waiting: tuple[str, ...] = ()
+
+    def promises(self) -> list[str]:
+        return []
+
+    def propose(self, value: str) -> None:
+        self.waiting += (value,)
+
+    def heartbeat(self) -> None:
+        values, self.waiting = self.waiting, ()
+        if values:
+            super().propose("+".join(values))
+        super().heartbeat()
+
+
+def test_a_leader_may_batch_writes_until_its_next_heartbeat() -> None:
+    cluster = AdapterCluster(adapter_of(AppendsAtHeartbeats), ClusterSetup())
+    assert (recover(cluster), neglected(cluster)) == (None, [])
+    assert cluster.duties.counts["append-writes", True, True] > 0
+
+
+class AppendsNoOpsForVoters(ReferenceServer):
+    """Refuses to add or remove a voter, in the way of etcd's raft."""
+
+    def change(self, member: str, to: str) -> None:
+        if to == "learner":
+            super().change(member, to)
+        else:
+            self._step(core.ClientRequest(None))
+
+
+@pytest.mark.parametrize(("member", "to"), [("2", "removed"), ("4", "voter")])
+def test_an_empty_entry_is_no_membership_change(member: str, to: str) -> None:
+    cluster = AdapterCluster(adapter_of(AppendsNoOpsForVoters), ClusterSetup().resized(3, 1))
+    assert recover(cluster) is None
+    cluster.execute_at("change", "1", member="4", to="learner")
+    assert recover(cluster, tests_leader=False) is None
+    cluster.execute_at("change", "1", member=member, to=to)
+    assert (recover(cluster, tests_leader=False), neglected(cluster)) == (None, ["accept-a-change"])
+
+
+class AsksForPreVotesAtTransfers(Raft):
+    def handle_timeout_now(self, state: core.ServerState, request: core.TimeoutNow) -> core.Step:
+        return self.campaign(state)
+
+
+def test_a_successor_that_asks_for_pre_votes_is_not_elected() -> None:
+    cluster = AdapterCluster(ReferenceAdapter(AsksForPreVotesAtTransfers), ClusterSetup(options=ClusterOptions(True)))
+    standstill = recover(cluster)
+    assert (standstill.goal, standstill.cause.duty.name) == ("transfer", "take-over")
+
+
+def test_a_message_without_a_step_was_ignored() -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        return {"steps": []} if request["do"] == "deliver" else ask(request)
+
+    cluster = AdapterCluster(Changed(change), ClusterSetup())
+    campaign(cluster, "1", "12", attempts=1)
+    assert neglected(cluster) == ["grant-a-free-vote"]
+
+
+def test_an_unrelated_neglect_is_not_the_cause_of_a_stall() -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        return {"steps": []} if request["do"] in ("heartbeat", "read") else ask(request)
+
+    cluster = AdapterCluster(Changed(change), ClusterSetup())
+    standstill = recover(cluster, patience=1)
+    assert "send-heartbeats" in neglected(cluster)
+    assert (standstill.goal, standstill.cause) == ("read", None)
