@@ -103,7 +103,8 @@ class DutyMonitor:
     def has_open_requests(self, leader: str) -> bool:
         """Return whether a few more heartbeat rounds would decide a duty towards a client."""
         leadership = self._memories[leader].leadership
-        return leadership is not None and (bool(leadership.reads) or leader in self._grace_periods)
+        has_reads = leadership is not None and bool(leadership.reads)
+        return has_reads or leader in self._grace_periods or leader in self._open_turns
 
     def observe(
         self,
