@@ -75,8 +75,8 @@ def has_double_vote(judgement: AdapterJudgement) -> bool:
 
 
 def is_fault_found(judgement: AdapterJudgement) -> bool:
-    """Return whether there is a safety violation or a deviation. A standstill could be the library's own."""
-    return bool(violated(judgement) or judgement.deviations)
+    """Return whether there is a safety violation or a false guard. A standstill or a neglect could be the library's own."""
+    return bool(violated(judgement)) or not all(deviation.is_neglect for deviation in judgement.deviations)
 
 
 def conforms(cluster: ScriptedCluster) -> bool:

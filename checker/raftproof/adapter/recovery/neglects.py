@@ -80,6 +80,8 @@ def find_disturbance(cluster: AdapterCluster, start: int) -> tuple[UnmetGoal, in
                 if executed[position].event.server == peer and executed[position].fired_timer == "timeout":
                     return UnmetGoal("stability", server, neglect), position + 1
         successor = {transfers.take_over: server, transfers.vote_for_a_successor: peer}.get(neglect.duty)
-        if successor and cluster.states[successor].role in ("candidate", "pre-candidate"):
+        # A transfer from before the recovery may fail, for example because it needs a server that is down.
+        is_own = successor and any(each.event.do == "transfer" for each in executed[start : neglect.position])
+        if successor and is_own and cluster.states[successor].role in ("candidate", "pre-candidate"):
             return UnmetGoal("transfer", successor, neglect), len(executed)
     return None
