@@ -335,8 +335,17 @@ class AdapterCluster:
         self._record(executed, response.steps)
         if self._is_judged and self.violation is None:
             known = len(self.duties.neglects)
-            self.duties.observe(len(self.executed) - 1, event, message, response.steps, self._view_of(event.server))
+            self.duties.observe(len(self.executed) - 1, event, message, response.steps, self._view_after(executed))
             executed.deviations.extend(map(self.deviation_of, self.duties.neglects[known:]))
+
+    def _view_after(self, executed: Executed) -> ReportedServer:
+        """Return the view of an event's server. Most events change nothing in it."""
+        server = executed.event.server
+        view = self.duties.history.views[server]
+        is_same = self.states[server] == view.state and self.pending[server] == view.pending
+        if is_same and not any(step.log or step.applied or step.event == "start" for step in executed.steps):
+            return view
+        return self._view_of(server)
 
     def _view_of(self, server: str) -> ReportedServer:
         state = self.states[server]

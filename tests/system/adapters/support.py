@@ -75,7 +75,7 @@ def has_double_vote(judgement: AdapterJudgement) -> bool:
 
 
 def is_fault_found(judgement: AdapterJudgement) -> bool:
-    """Return whether there is a safety violation or a false guard. A standstill or a neglect could be the library's own."""
+    """Return whether a safety property or a guard is false. A standstill or a neglect could be the library's own."""
     return bool(violated(judgement)) or not all(deviation.is_neglect for deviation in judgement.deviations)
 
 

@@ -3,6 +3,7 @@
 import inspect
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Literal, NamedTuple
 
 from raftproof.adapter.duties.leadership import TermInOffice
@@ -74,7 +75,7 @@ class Duty:
     is_optional: bool
     waits_for_disk: bool
 
-    @property
+    @cached_property
     def name(self) -> str:
         return self.rule.__name__.replace("_", "-")
 

@@ -209,7 +209,7 @@ class TermInOffice:
         servers = set()
         for moment, server in [(turn.at, turn.server), *sorted(answers, reverse=True)]:
             servers.add(server)
-            if turn.before.is_quorum(servers) and turn.after.is_quorum(servers):
+            if turn.before.is_quorum(servers) and (turn.after is turn.before or turn.after.is_quorum(servers)):
                 return moment
         return None
 
@@ -237,7 +237,7 @@ class TermInOffice:
             self._excuse(turn)
 
     def _note_rounds(self, turn: ObservedTurn) -> None:
-        answered = self.answered_by_quorum(turn) if self.reads else None
+        answered = self.answered_by_quorum(turn) if self.reads and turn.is_heartbeat else None
         self.reads = [read for read in self.reads if not (read.is_settled(turn) or read.is_overdue(turn, answered))]
         if not turn.is_heartbeat:
             return
@@ -268,7 +268,8 @@ class TermInOffice:
         request = turn.request
         if request and request.event.do == "read" and turn.has_arrived and not turn.is_repeated:
             self._note_read(turn, request)
-        self._note_transfer(turn)
+        if turn.history.has_transfers:
+            self._note_transfer(turn)
 
     def _note_read(self, turn: ObservedTurn, request: TrackedRequest) -> None:
         if turn.is_steady_voter(turn.server) and turn.before.is_member(request.event.server) and not self.transfer:

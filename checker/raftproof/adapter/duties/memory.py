@@ -106,11 +106,9 @@ class ServerMemory:
     def _note_timers(self, turn: ObservedTurn) -> None:
         before, after = turn.before, turn.after
         hears_leader = turn.input in FROM_LEADER and turn.message.term >= before.term
-        has_voted = any(isinstance(message, msg.RequestVoteResponse) and message.granted for message in turn.sends)
-        has_changed = (after.term, after.role, after.configurations) != (
-            before.term,
-            before.role,
-            before.configurations,
+        has_voted = turn.input is msg.RequestVote and any(map(is_grant, turn.sends))
+        has_changed = after is not before and (
+            (after.term, after.role, after.configurations) != (before.term, before.role, before.configurations)
         )
         if has_changed or not turn.is_clear or turn.begins_campaign or turn.event.do == "timeout":
             self.leader = self.heard_leader = self.voted = None

@@ -124,11 +124,11 @@ class DutyMonitor:
                 turn.is_clear = False
                 self._end_turn(turn)
             turn = self._begin_turn(event, message, steps)
-        turn.after = history.views[server] = view
+        history.views[server] = view
+        turn.add(steps, view)
         for step in steps:
-            turn.sends += step.sends
-            turn.refused += step.refused
-            history.settled.update(step.refused, (answer.read for answer in step.answers))
+            if step.refused or step.answers:
+                history.settled.update(step.refused, (answer.read for answer in step.answers))
             for sent in step.sends:
                 history.add(sent, turn.at)
         if view.was_removed(server) and not (view.role == "leader" and view.may_be_voter(server)):

@@ -5,6 +5,7 @@ A turn is *clear* if its effects are known to belong to its input. Few duties fa
 second input arrives before the disk has caught up, when the server crashes, or when the input may have been dropped.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from raftproof.adapter.duties.history import (
@@ -33,6 +34,9 @@ class ObservedTurn:
         is_repeated: Whether that message has been delivered before.
         has_arrived: Whether the input has certainly reached a running library, even if the turn is not clear.
         refused: The clients' requests that the server has refused in this turn.
+        replicates_to: The servers to which it sends entries, a snapshot or a heartbeat.
+        begins_campaign: Whether it asks for votes or pre-votes, or elects itself.
+        is_heartbeat: Whether a leader's heartbeat timer expires.
     """
 
     event: ClusterEvent
@@ -46,14 +50,30 @@ class ObservedTurn:
     after: ReportedServer
     sends: list[msg.Message] = field(default_factory=list)
     refused: list[str] = field(default_factory=list)
+    replicates_to: set[str] = field(default_factory=set)
+    begins_campaign: bool = False
+    stays_leader: bool = False
+    is_heartbeat: bool = False
 
-    @property
-    def server(self) -> str:
-        return self.event.server
+    def __post_init__(self) -> None:
+        self.server = self.event.server
+        self.sender = self.received.message.sender if self.received else None
+        self.input: Input = type(self.received.message) if self.received else self.event.do
 
-    @property
-    def input(self) -> Input:
-        return type(self.received.message) if self.received else self.event.do
+    def add(self, steps: Sequence[msg.TraceStep], after: ReportedServer) -> None:
+        """Add the effects of one of the turn's events."""
+        self.after = after
+        for step in steps:
+            self.refused += step.refused
+            for message in step.sends:
+                self.sends.append(message)
+                self.begins_campaign |= isinstance(message, VOTE_REQUESTS)
+                if isinstance(message, FROM_LEADER):
+                    self.replicates_to.add(message.to)
+        old, new = self.before.state, after.state
+        self.begins_campaign |= new.role != "follower" and new.term > old.term
+        self.stays_leader = old.role == new.role == "leader" and old.term == new.term
+        self.is_heartbeat = self.input == "heartbeat" or (self.input == "tick" and bool(self.replicates_to))
 
     @property
     def delivery(self) -> SentMessage:
@@ -64,10 +84,6 @@ class ObservedTurn:
     @property
     def message(self) -> msg.Message:
         return self.delivery.message
-
-    @property
-    def sender(self) -> str | None:
-        return self.received.message.sender if self.received else None
 
     @property
     def others(self) -> list[str]:
@@ -109,16 +125,6 @@ class ObservedTurn:
         return unanswered == [self.answered_request]
 
     @property
-    def begins_campaign(self) -> bool:
-        """Whether the server asks for votes or pre-votes, or elects itself."""
-        has_own_term = self.after.role != "follower" and self.after.term > self.before.term
-        return has_own_term or any(isinstance(message, VOTE_REQUESTS) for message in self.sends)
-
-    @property
-    def stays_leader(self) -> bool:
-        return self.before.role == self.after.role == "leader" and self.before.term == self.after.term
-
-    @property
     def is_elected(self) -> bool:
         return self.after.role == "leader" and not self.stays_leader
 
@@ -132,21 +138,13 @@ class ObservedTurn:
         return self.after.state.last > self.before.state.last
 
     @property
-    def replicates_to(self) -> set[str]:
-        """The servers to which the server sends entries, a snapshot or a heartbeat."""
-        return {message.to for message in self.sends if isinstance(message, FROM_LEADER)}
-
-    @property
-    def is_heartbeat(self) -> bool:
-        """Whether a leader's heartbeat timer expires."""
-        return self.event.do == "heartbeat" or (self.event.do == "tick" and bool(self.replicates_to))
-
-    @property
     def transfer_targets(self) -> list[str]:
         """The servers to which the input may ask for a transfer."""
+        if not self.history.has_transfers:
+            return []
         if self.request and self.request.event.do == "transfer":
             return [self.request.event.member or ""]
-        may_be_forwarded = self.input is msg.Other and not self.delivery.is_explained and self.history.has_transfers
+        may_be_forwarded = self.input is msg.Other and not self.delivery.is_explained
         return self.others if may_be_forwarded else []
 
     def begins_round_for(self, peer: str) -> bool:

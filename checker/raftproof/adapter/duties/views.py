@@ -1,6 +1,7 @@
 """What the steps of a server have shown of its present state, and which members it may be using."""
 
 from collections.abc import Collection, Sequence
+from functools import lru_cache
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -8,6 +9,26 @@ from raftproof.oracle.steps import TraceConfiguration, TracedEntry, TraceState
 
 Changes = tuple[tuple[int, TraceConfiguration], ...]
 """The configurations of a log with their indexes, beginning with the initial members at index 0."""
+
+
+class PossibleMembers:
+    """The answers about some configurations that a server may be using. Duties ask in every turn, so they are kept."""
+
+    def __init__(self, configurations: tuple[TraceConfiguration, ...]) -> None:
+        self.configurations = configurations
+        self.voters = frozenset.intersection(*(each.voters for each in configurations))
+        self.possible_voters = frozenset().union(*(each.voters | each.outgoing for each in configurations))
+        self.members = frozenset.intersection(*(each.voters | each.outgoing | each.learners for each in configurations))
+        self._quorums: dict[frozenset[str], int] = {}
+
+    def count_quorums(self, servers: frozenset[str]) -> int:
+        """Return the number of configurations in which some servers are a quorum."""
+        if servers not in self._quorums:
+            self._quorums[servers] = sum(members.is_quorum(servers) for members in self.configurations)
+        return self._quorums[servers]
+
+
+possible_members = lru_cache(1_000)(PossibleMembers)
 
 
 class ReportedServer(NamedTuple):
@@ -28,7 +49,11 @@ class ReportedServer(NamedTuple):
     applied: int
     pending: int
     changes: Changes
-    configurations: tuple[TraceConfiguration, ...]
+    possible: PossibleMembers
+
+    @property
+    def configurations(self) -> tuple[TraceConfiguration, ...]:
+        return self.possible.configurations
 
     @property
     def term(self) -> int:
@@ -55,34 +80,34 @@ class ReportedServer(NamedTuple):
 
     def has_change_in(self, after: int, up_to: int) -> bool:
         """Return whether a membership change is among the entries in a range of indexes."""
-        return any(after < index <= up_to for index, _ in self.changes)
+        return after < min(up_to, self.changes[-1][0]) and any(after < index <= up_to for index, _ in self.changes)
 
     def is_voter(self, server: str) -> bool:
         """Return whether a server is a voter, and not one that joint consensus is about to remove."""
-        return all(server in members.voters for members in self.configurations)
+        return server in self.possible.voters
 
     def may_be_voter(self, server: str) -> bool:
-        return any(members.is_voter(server) for members in self.configurations)
+        return server in self.possible.possible_voters
 
     def is_learner(self, server: str) -> bool:
-        return all(server in members.learners and not members.is_voter(server) for members in self.configurations)
+        return self.is_member(server) and not self.may_be_voter(server)
 
     def is_member(self, server: str) -> bool:
-        return all(is_listed(server, members) for members in self.configurations)
+        return server in self.possible.members
 
     def is_unknown(self, server: str) -> bool:
         """Return whether no configuration of its log names a server."""
         return not any(is_listed(server, members) for _, members in self.changes)
 
     def is_quorum(self, servers: Collection[str]) -> bool:
-        return all(members.is_quorum(frozenset(servers)) for members in self.configurations)
+        return self.possible.count_quorums(frozenset(servers)) == len(self.configurations)
 
     def may_be_quorum(self, servers: Collection[str]) -> bool:
-        return any(members.is_quorum(frozenset(servers)) for members in self.configurations)
+        return self.possible.count_quorums(frozenset(servers)) > 0
 
     def was_removed(self, server: str) -> bool:
         """Return whether any entry of its log removes a server, even if a later one adds it again."""
-        return any(
+        return len(self.changes) > 1 and any(
             is_listed(server, old) and not is_listed(server, new) for (_, old), (_, new) in pairwise(self.changes)
         )
 
@@ -100,4 +125,6 @@ def view_of(
     configurations = tuple(members for _, members in changes[oldest:])
     if state.configuration is not None and state.configuration not in configurations:
         configurations += (state.configuration,)
-    return ReportedServer(name, state, log[-1].term if log else 0, applied, pending, changes, configurations)
+    return ReportedServer(
+        name, state, log[-1].term if log else 0, applied, pending, changes, possible_members(configurations)
+    )
