@@ -1,7 +1,7 @@
 """What the servers of a run have in common: their present views, the messages, and the answers to clients."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
@@ -83,9 +83,13 @@ class RunHistory:
         self._by_id: dict[object, SentMessage] = {}
         self._by_link: dict[tuple[str, str], list[SentMessage]] = defaultdict(list)
 
-    def add(self, message: msg.Message, at: RunTime) -> None:
-        sent = self._by_id[message.id] = SentMessage(message, at)
-        self._by_link[message.sender, message.to].append(sent)
+    def add_outputs(self, steps: Sequence[msg.TraceStep], at: RunTime) -> None:
+        for step in steps:
+            if step.refused or step.answers:
+                self.settled.update(step.refused, (answer.read for answer in step.answers))
+            for message in step.sends:
+                sent = self._by_id[message.id] = SentMessage(message, at)
+                self._by_link[message.sender, message.to].append(sent)
 
     def record_of(self, message: msg.Message) -> SentMessage:
         return self._by_id[message.id]

@@ -97,8 +97,7 @@ class DutyMonitor:
     def begin(self, views: Mapping[str, ReportedServer], steps: Sequence[msg.TraceStep]) -> None:
         self.history.views.update(views)
         self._memories = {server: ServerMemory(lease_tick=0, timer_tick=0) for server in views}
-        for message in (message for step in steps for message in step.sends):
-            self.history.add(message, RunTime(self._position, 0))
+        self.history.add_outputs(steps, RunTime(self._position, 0))
 
     def has_open_requests(self, leader: str) -> bool:
         """Return whether a few more heartbeat rounds would decide a duty towards a client."""
@@ -126,11 +125,7 @@ class DutyMonitor:
             turn = self._begin_turn(event, message, steps)
         history.views[server] = view
         turn.add(steps, view)
-        for step in steps:
-            if step.refused or step.answers:
-                history.settled.update(step.refused, (answer.read for answer in step.answers))
-            for sent in step.sends:
-                history.add(sent, turn.at)
+        history.add_outputs(steps, turn.at)
         if view.was_removed(server) and not (view.role == "leader" and view.may_be_voter(server)):
             self._removed.add(server)
             turn.is_clear &= turn.before.role == "leader"
