@@ -128,8 +128,9 @@ pub fn config(setup: &Setup, flags: Flags, applied: u64) -> Config {
 /// Return the optional duties that the library fulfils with the options of a run.
 pub fn promises(setup: &Setup, flags: Flags) -> Vec<&'static str> {
     let config = config(setup, flags, 0);
-    // A follower that is taken for unreachable, or whose entries are still being fetched, gets its messages later.
-    let sends_at_once = !is_on(setup, "report_unreachable") && !is_on(setup, "fetch_entries_later");
+    // With these options, the leader may probe a follower that is up to date, or wait for its own entries.
+    let delays = ["report_unreachable", "request_snapshot", "fetch_entries_later"];
+    let sends_at_once = !delays.iter().any(|switch| is_on(setup, switch));
     let duties: [(bool, &[&str]); 10] = [
         (true, &["answer-an-old-candidate", "wait-after-a-vote", "begin-with-a-no-op", "append-or-refuse-writes"]),
         (true, &["forward-writes", "forward-reads", "forward-transfers", "serve-late-reads"]),

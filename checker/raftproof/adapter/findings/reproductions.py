@@ -221,10 +221,11 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
         causes = () if symptom.kind == "adapter" else causes_of(symptom.rule, [cluster.start, *shown])
         if standstill and (neglect := standstill.cause):
             causes += (DeviatingStep(neglect.position + 1, cluster.deviation_of(neglect)),)
-        if symptom.kind in ("panic", "adapter"):
-            last = shown[-1]
-            input = describe_input(last.event, last.message)
-            failed = FailedRequest(last.event.server, input, last.message.id if last.message else None)
+    # A server often neglects a duty by doing nothing, and then the adapter reports no step.
+    if symptom.kind in ("panic", "adapter") or (symptom.rule in DUTIES and not shown[-1].steps):
+        last = shown[-1]
+        input = describe_input(last.event, last.message)
+        failed = FailedRequest(last.event.server, input, last.message.id if last.message else None)
     needs = circumstances_of(cluster.setup, before_recovery)
     return Reproduction(
         symptom,

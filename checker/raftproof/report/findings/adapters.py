@@ -103,7 +103,7 @@ def listed_requests(found: Reproduction) -> Iterator[ListedStep]:
         guards = [name for name in names if name not in DUTIES]
         marks = [f"deviates: {', '.join(guards)}"] if guards else []
         marks += [f"neglects: {name}" for name in dict.fromkeys(names) if name in DUTIES]
-        if number == len(found.requests) and found.saved.failed is not None:
+        if number == len(found.requests) and found.symptom.kind in ("panic", "adapter"):
             marks.append("it fails in this request")
         yield ListedStep(request, headings.get(number - 1, ""), tuple(marks))
 

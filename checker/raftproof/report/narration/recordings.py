@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import astuple
 
+from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.errors import UsageError
 from raftproof.judgement import Violation
@@ -221,13 +222,15 @@ def sent_in(step: RecordedStep) -> Sequence[RecordedMessage]:
 
 def add_violation(narration: Narration, rule: str, reason: str) -> None:
     """Mark the last step as the one that breaks a rule."""
-    narration.title = f"Step {narration.skipped + len(narration.steps)} breaks {rule}"
+    breaks = f"neglects the duty {rule}" if rule in DUTIES else f"breaks {rule}"
+    narration.title = f"Step {narration.skipped + len(narration.steps)} {breaks}"
     if narration.steps:
         step = narration.steps[-1]
-        predicate = reason.removeprefix("it") if reason.startswith("it ") else f": {reason}"
+        subject = f"server {narration.lanes[step.lane]}" if rule in DUTIES else "it"
+        predicate = reason.removeprefix(subject) if reason.startswith(f"{subject} ") else f": {reason}"
         narration.explanation = f"Server {narration.lanes[step.lane]}{predicate}."
         others = [note for note in step.notes if note.text != reason]
-        step.notes = [Note(rule, f"This step breaks {rule}", reason, [Place(step.lane)]), *others]
+        step.notes = [Note(rule, f"This step {breaks}", reason, [Place(step.lane)]), *others]
 
 
 def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Narration:
@@ -273,7 +276,7 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
 
 
 def add_failed_request(narration: Narration, saved: SavedSchedule) -> None:
-    """Add the request for which the adapter has reported a failure instead of a step."""
+    """Add the request for which the adapter has reported no step: it has failed, or has done nothing."""
     assert saved.failed is not None
     server, input, message_id = astuple(saved.failed)
     lane = narration.lanes.index(server)

@@ -21,6 +21,7 @@ from raftproof.adapter.suite.situations import recoveries_after
 from raftproof.errors import UsageError
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
+from raftproof.report.narration.recordings import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, replayed, sampled, schedule_of
 from tests.checker.adapter.duties.variants import VARIANTS, ForgetsReads, SkipsPreVote, adapter_of
 
@@ -69,6 +70,12 @@ def test_a_neglect_is_explained_and_counted() -> None:
     assert "1. neglected duty: forward-writes server 2 does not forward a write to its leader, server 1" in text
     assert "neglected 1 of 1 time: a follower at propose" in text
     assert "neglects: forward-writes" in text
+
+
+def test_the_picture_marks_the_request_for_which_nothing_happened() -> None:
+    last = narrate_schedule(judged_write("forward-writes").findings[0].main.saved).steps[-1]
+    assert last.text == "receives the write lost"
+    assert "This step neglects the duty forward-writes" in str(last.notes)
 
 
 def test_an_optional_duty_applies_only_if_it_is_promised() -> None:
