@@ -246,8 +246,8 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     message, server = turn.message, turn.before
     is_awaited = turn.input in TO_LEADER if server.role == "leader" else turn.input is AWAITED_VOTE.get(server.role)
     if message.term > server.term and server.is_member(message.sender) and server.is_member(turn.server):
-        is_news = turn.input in FROM_LEADER or (is_awaited and not is_grant(message) and turn.is_answer_in_order)
-        if is_news:
+        is_refusal = is_awaited and not is_grant(message)
+        if turn.input in FROM_LEADER or (is_refusal and turn.is_answer_in_order and not turn.is_answer_overtaken):
             yield Due(turn.after.term >= message.term, turn.sender)
 
 

@@ -125,6 +125,15 @@ class ObservedTurn:
         return unanswered == [self.answered_request]
 
     @property
+    def is_answer_overtaken(self) -> bool:
+        """Whether the answer to a later request has arrived first, so that the earlier call may have timed out."""
+        request = self.answered_request
+        if request is None:
+            return False
+        answers = self.history.sent_since(request.at.position, self.message.sender, self.server)
+        return any(sent.is_handled and sent.cause and sent.cause.at > request.at for sent in answers)
+
+    @property
     def is_elected(self) -> bool:
         return self.after.role == "leader" and not self.stays_leader
 
