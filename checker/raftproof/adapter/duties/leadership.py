@@ -238,7 +238,12 @@ class TermInOffice:
 
     def _note_rounds(self, turn: ObservedTurn) -> None:
         answered = self.answered_by_quorum(turn) if self.reads and turn.is_heartbeat else None
+        settled = [read.arrival for read in self.reads if read.is_settled(turn)]
         self.reads = [read for read in self.reads if not (read.is_settled(turn) or read.is_overdue(turn, answered))]
+        for read in self.reads:
+            # A leader that confirms one batch of reads at a time turns to a read only after the earlier ones.
+            if settled and settled[0] < read.arrival:
+                read.round_start, read.rounds = None, 0
         if not turn.is_heartbeat:
             return
         for read in self.reads:
