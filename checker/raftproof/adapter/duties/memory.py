@@ -30,13 +30,15 @@ class Campaign:
     maybe_granted: set[str]
     """A late grant for an earlier round may count, too: with PreVote, the rounds have the same term."""
     refused: set[str] = field(default_factory=set)
+    may_have_expired: bool = False
+    """Whether a heartbeat interval has passed, after which a library that makes remote calls may have ended them."""
 
     def is_granted_by(self, response: SentMessage) -> bool:
         """Return whether a response is a grant that the server has to count."""
         request = response.cause
         if request is None or request.at.position < self.position or response.message.term > request.message.term:
             return False
-        return is_grant(response.message) and response.message.sender not in self.refused
+        return is_grant(response.message) and response.message.sender not in self.refused and not self.may_have_expired
 
 
 def is_grant(message: msg.Message) -> bool:
@@ -91,6 +93,8 @@ class ServerMemory:
             self.campaign, self.excuse, self.was_refused = campaign if is_usual else None, None, False
         elif not turn.is_clear or turn.after.term != turn.before.term:
             self.campaign = None
+        elif self.campaign and turn.input == "heartbeat":
+            self.campaign.may_have_expired = True
         elif self.campaign and turn.input in VOTES:
             if self.campaign.is_granted_by(turn.delivery):
                 self.campaign.granted.add(turn.message.sender)
