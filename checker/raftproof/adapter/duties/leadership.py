@@ -31,7 +31,8 @@ class MemberLink:
         acknowledged: The index up to which the leader has to know that their logs match.
         last_request: The latest entries or snapshot. A leader may ignore the answers to earlier ones.
         is_waiting: Whether the answer to `last_request` may be outstanding.
-        is_pipelined: Whether it was sent while the one before was unanswered. A leader may handle answers in order.
+        is_pipelined: Whether it was sent while an earlier one was unanswered. A leader may handle answers in order.
+        unanswered: The requests with entries that were neither answered nor repeated, nor covered by the match index.
         is_heartbeat: Whether it is an empty heartbeat, whose rejection may only make the leader begin to probe.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
         silent_heartbeats: The heartbeat timeouts since `last_sent`.
@@ -47,6 +48,7 @@ class MemberLink:
     last_request: msg.Message | None = None
     is_waiting: bool = True
     is_pipelined: bool = False
+    unanswered: list[msg.AppendEntries] = field(default_factory=list)
     is_heartbeat: bool = False
     rejected: int | None = None
     silent_heartbeats: int = 0
@@ -61,6 +63,8 @@ class MemberLink:
             self.answered = max(self.answered or request.at, request.at)
         self.acknowledged, self.rejected = self.acknowledged_after(turn), self.rejected_after(turn)
         self.is_waiting &= self._awaited_response(turn) is None
+        if request:
+            self.unanswered = [sent for sent in self.unanswered if sent is not request.message]
 
     def _awaited_response(self, turn: ObservedTurn) -> msg.AppendEntriesResponse | None:
         """Return the message of a turn if it is the member's first response to `last_request`."""
@@ -95,6 +99,11 @@ class MemberLink:
         if not isinstance(message, msg.Heartbeat):
             is_retry = turn.is_heartbeat or self.last_request is None
             self.is_pipelined = self.is_waiting and not is_retry
+            if isinstance(message, msg.AppendEntries) and message.entries:
+                match_index = (turn.after.state.match or {}).get(message.to, 0)
+                earlier = [sent for sent in self.unanswered if match_index <= sent.prev_index < message.prev_index]
+                self.is_pipelined |= bool(earlier)
+                self.unanswered = [*earlier, message]
             self.is_heartbeat = turn.is_heartbeat and not getattr(message, "entries", ())
             self.last_request, self.is_waiting, self.rejected = message, True, None
 
