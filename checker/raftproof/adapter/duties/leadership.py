@@ -119,7 +119,7 @@ class MemberLink:
     def progress_of(self, turn: ObservedTurn, peer: str) -> object:
         """Return a value that changes as the member catches up; None if it is not behind, or is busy by itself."""
         leader, follower = turn.before, turn.history.views[peer]
-        is_behind = follower.log_position != leader.log_position or follower.state.commit < leader.state.commit
+        is_behind = follower.log_position < leader.log_position or follower.state.commit < leader.state.commit
         is_busy = follower.pending or follower.applied < follower.state.commit or follower.was_removed(peer)
         if is_busy or not is_behind:
             return None
