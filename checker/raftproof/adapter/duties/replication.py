@@ -97,6 +97,8 @@ def begin_with_a_no_op(turn: Turn) -> Iterator[Due]:
 )
 def back_off(turn: Turn) -> Iterator[Due]:
     """When a follower has rejected the latest entries, the leader continues with earlier ones, or with a snapshot."""
+    if turn.appends:  # a leader may broadcast each new entry, and repair logs at its heartbeats
+        return
     for peer, link in turn.leadership.links.items():
         rejected = link.rejected_after(turn) if peer in turn.replicates_to else None
         if rejected is not None and rejected > turn.leadership.match_index(turn.after, peer) and turn.stays_leader:
