@@ -166,10 +166,12 @@ class Recovery:
         step_down(cluster, leader)
         if not (campaign(cluster, leader, schedule.live) and commits_write(cluster, leader, schedule.live)):
             return None
+        new_term = cluster.states[leader].term
         for _ in range(INSISTING_ROUNDS):  # the leader must be as idle as before
             schedule.run_round(is_late=False)
         times_met = cluster.duties.counts[first.duty.name, True, True]
-        is_mended = schedule.established_leader() == leader and not self._neglect_of(leader, request)
+        is_in_office = schedule.established_leader() == leader and cluster.states[leader].term == new_term
+        is_mended = is_in_office and not self._neglect_of(leader, request)
         if is_mended and cluster.duties.counts[first.duty.name, True, True] > times_met:
             return UnmetGoal(GOALS_OF_A_LEADER[first.duty], leader, first)
         return None
