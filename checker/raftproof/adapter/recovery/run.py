@@ -5,6 +5,7 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
+from raftproof.adapter.duties import timers
 from raftproof.adapter.duties.leadership import READ_ROUNDS
 from raftproof.adapter.duties.monitor import Neglect
 from raftproof.adapter.recovery.fairness import FiredTimers
@@ -186,10 +187,21 @@ class Recovery:
         neglects = (neglect for neglect in cluster.duties.neglects[known:] if neglect.duty in GOALS_OF_A_LEADER)
         return next((neglect for neglect in neglects if neglect.peer in self._schedule.live), None)
 
+    def _holds_back_timer(self, unmet: UnmetGoal) -> bool:
+        """Return whether a goal depends on a voter that gets no heartbeats, and whose election timer is not fired.
+
+        An election might end such a stall, so it shows only that the established leader fails.
+        """
+        cause = unmet.cause
+        if cause is None or cause.duty is not timers.send_heartbeats or self._cluster.setup.options.ticks:
+            return False
+        return cause.peer in self._schedule.neglected_voters(cause.event.number)
+
     def _standstill(self, unmet: UnmetGoal, end: int | None) -> Standstill:
         """Record the violation. If it is a single event and nothing repeats, `end` is the position after that event."""
         cluster = self._cluster
-        rule = RULES.get(unmet.goal, properties.LIVENESS)
+        is_held_back = end is None and self._holds_back_timer(unmet)
+        rule = properties.LEADER_STABILITY if is_held_back else RULES.get(unmet.goal, properties.LIVENESS)
         unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
         reason = unmet_goal
         if end is not None:
