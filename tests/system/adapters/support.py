@@ -24,6 +24,16 @@ ETCD_FAULTS = (
 )
 """The values of `-fault` in the adapter of etcd's raft. The judges must find each."""
 
+ETCD_NEGLECTS = ("serve-reads", "serve-early-reads", "accept-a-change")
+KNOWN_NEGLECTS = {
+    "etcd_raft": ETCD_NEGLECTS,
+    "etcd_raft_v37": ETCD_NEGLECTS,
+    "raft_rs": ("grant-a-free-vote", "vote-for-a-successor"),
+    "dragonboat": ("serve-reads", "send-heartbeats"),
+    "microraft": ("keep-leading",),
+    "sofa_jraft": ("adopt-a-newer-term", "accept-a-change"),
+}
+"""The neglected duties that docs/findings/README.md traces to a library's source. A test may allow only these."""
 
 REMOVED_LEADER = Bounds(servers=2, writes=0, changes=1, reads=1, candidates={1: 0, 2: 1})
 

@@ -8,7 +8,7 @@ from adapters.catalogue import describe
 from raftproof.adapter import AdapterJudgement, judge_adapter
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
-from tests.system.adapters.support import violated
+from tests.system.adapters.support import KNOWN_NEGLECTS, violated
 
 pytestmark = pytest.mark.thorough
 
@@ -26,7 +26,8 @@ def test_the_stale_read_of_raft_rs_is_found() -> None:
 
 
 def test_raft_rs_is_accepted_with_the_workarounds() -> None:
-    judgement = judge_adapter(adapter("raft_rs", "--check-quorum", "--workarounds", "--async-ready"), effort=0.5)
+    command = adapter("raft_rs", "--check-quorum", "--workarounds", "--async-ready")
+    judgement = judge_adapter(command, effort=0.5, allow=KNOWN_NEGLECTS["raft_rs"])
     assert judgement.is_accepted, str(judgement)
 
 

@@ -6,6 +6,7 @@ from adapters.faulty import with_fault
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    KNOWN_NEGLECTS,
     answered_reads,
     ask_among,
     assert_random_runs_find,
@@ -17,7 +18,7 @@ from tests.system.adapters.support import (
 
 @pytest.mark.parametrize(("servers", "options"), [(3, ()), (5, ("-check-quorum", "-observers"))])
 def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
-    judgement = sampled(adapter("dragonboat", *options), servers)
+    judgement = sampled(adapter("dragonboat", *options), servers, allow=KNOWN_NEGLECTS["dragonboat"])
     assert judgement.is_accepted, str(judgement)
 
 

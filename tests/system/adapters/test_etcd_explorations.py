@@ -14,7 +14,14 @@ from adapters.toolchains import go_program
 from raftproof.adapter.process import AdapterProcess
 from raftproof.raft import Bounds
 from raftproof.raft.suite import SUITE
-from tests.system.adapters.support import ETCD_FAULTS, REMOVED_LEADER, explored, is_fault_found, violated
+from tests.system.adapters.support import (
+    ETCD_FAULTS,
+    KNOWN_NEGLECTS,
+    REMOVED_LEADER,
+    explored,
+    is_fault_found,
+    violated,
+)
 
 ELECTIONS = Bounds(terms=1, writes=0, crashes=1)
 FIGURE_8 = next(each.restricted().bounds for each in SUITE if each.name == "Figure 8")
@@ -51,7 +58,8 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
 
 def test_a_removed_leader_answers_a_stale_read(etcd_raft: Path) -> None:
     assert violated(explored(command(etcd_raft), REMOVED_LEADER)) == {"Linearizable Reads"}
-    assert explored(command(etcd_raft, "-step-down-on-removal"), REMOVED_LEADER).is_accepted
+    stepping_down = command(etcd_raft, "-step-down-on-removal")
+    assert explored(stepping_down, REMOVED_LEADER, allow=KNOWN_NEGLECTS["etcd_raft"]).is_accepted
 
 
 def test_the_stale_read_without_raftproof(etcd_raft: Path) -> None:

@@ -14,6 +14,7 @@ import pytest
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.system.adapters.support import (
     ETCD_FAULTS,
+    KNOWN_NEGLECTS,
     assert_random_runs_find,
     is_fault_found,
     sampled,
@@ -61,7 +62,7 @@ def test_the_answers_are_those_of_the_protocol(etcd_raft: Path, option: str) -> 
     events = Counter[str]()
     sent = set[str | int | None]()
     for answer in answers:
-        assert answer.keys() <= {"peer", "header", "can", "steps", "options", "clock", "kit"}
+        assert answer.keys() <= {"peer", "header", "can", "steps", "options", "clock", "kit", "promises"}
         for step in msgspec.convert(answer["steps"], list[TraceStep]):
             events[step.event] += 1
             assert step.message is None or step.message.id in sent
@@ -98,18 +99,20 @@ def command(program: Path, *options: str) -> list[str]:
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_library_is_accepted(etcd_raft: Path, option: str) -> None:
-    judgement = sampled(command(etcd_raft, *OPTIONS[option]), network="unordered")
+    judgement = sampled(command(etcd_raft, *OPTIONS[option]), network="unordered", allow=KNOWN_NEGLECTS["etcd_raft"])
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("servers", [1, 2, 4, 5])
 def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, servers: int) -> None:
-    judgement = sampled(command(etcd_raft), servers, effort=0.003, network="unordered")
+    judgement = sampled(
+        command(etcd_raft), servers, effort=0.003, network="unordered", allow=KNOWN_NEGLECTS["etcd_raft"]
+    )
     assert judgement.is_accepted, str(judgement)
 
 
 def test_the_library_is_accepted_when_messages_are_repeated(etcd_raft: Path) -> None:
-    judgement = sampled(command(etcd_raft), network="duplicating")
+    judgement = sampled(command(etcd_raft), network="duplicating", allow=KNOWN_NEGLECTS["etcd_raft"])
     assert judgement.is_accepted, str(judgement)
 
 

@@ -9,6 +9,7 @@ from raftproof.adapter import AdapterJudgement
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    KNOWN_NEGLECTS,
     FixedMembers,
     assert_random_runs_find,
     has_double_vote,
@@ -20,7 +21,9 @@ from tests.system.adapters.support import (
 def test_fixed_members_violate_no_property(servers: int) -> None:
     of_snapshots_from_followers = ["log-changes-without-entries", "AdvanceCommitIndex.commit-index"]
     with closing(FixedMembers(adapter("microraft"))) as fixed:
-        judgement = sampled(fixed, servers, allow=["repeat-vote", *of_snapshots_from_followers])
+        judgement = sampled(
+            fixed, servers, allow=["repeat-vote", *of_snapshots_from_followers, *KNOWN_NEGLECTS["microraft"]]
+        )
     assert judgement.is_accepted, str(judgement)
 
 

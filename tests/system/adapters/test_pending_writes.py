@@ -7,6 +7,7 @@ import pytest
 from raftproof.adapter import ScriptedCluster, judge_adapter, scripted
 from tests.checker.adapter.adapters import discover_rejection
 from tests.support.toolchains import adapter
+from tests.system.adapters.support import KNOWN_NEGLECTS
 
 ETCD = ("-async-writes", "-check-quorum", "-step-down-on-removal")
 WORKAROUNDS = ("-hold-vote-requests", "-refuse-early-reads", "-drop-repeated-reads", "-refuse-demotions")
@@ -87,14 +88,18 @@ def test_raft_rs_panics_at_an_election_timeout_while_it_writes_a_snapshot(is_pen
 
 @pytest.mark.parametrize(("library", "options"), [("etcd_raft", ETCD), ("raft_rs", RAFT_RS)])
 def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, ...]) -> None:
-    [finding] = judge_adapter(adapter(library, *options), only=["scripts"], workers=1).findings
+    command = adapter(library, *options)
+    # The effort limits only the probes, which this test does not need.
+    [finding] = judge_adapter(
+        command, only=["scripts"], effort=0.001, allow=KNOWN_NEGLECTS[library], workers=1
+    ).findings
     assert finding.rule == "Log Matching"
     assert "lead-before-the-write" in finding.main.guards
 
 
 @pytest.mark.thorough
 def test_etcd_is_accepted_with_the_workarounds() -> None:
-    judgement = judge_adapter(adapter("etcd_raft", *ETCD, *WORKAROUNDS), effort=0.2)
+    judgement = judge_adapter(adapter("etcd_raft", *ETCD, *WORKAROUNDS), effort=0.2, allow=KNOWN_NEGLECTS["etcd_raft"])
     assert judgement.is_accepted, str(judgement)
 
 

@@ -14,6 +14,7 @@ from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ClusterOptions
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
+    KNOWN_NEGLECTS,
     assert_demotion_and_return,
     assert_random_runs_find,
     conforms,
@@ -94,7 +95,7 @@ def test_a_refused_candidate_learns_the_commit_index() -> None:
 @pytest.mark.parametrize("option", OPTIONS)
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted(option: str, servers: int) -> None:
-    judgement = sampled(adapter("raft_rs", "--workarounds", *OPTIONS[option]), servers)
+    judgement = sampled(adapter("raft_rs", "--workarounds", *OPTIONS[option]), servers, allow=KNOWN_NEGLECTS["raft_rs"])
     assert judgement.is_accepted, str(judgement)
 
 

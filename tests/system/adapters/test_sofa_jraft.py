@@ -9,6 +9,7 @@ from raftproof.adapter import AdapterJudgement, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    KNOWN_NEGLECTS,
     FixedMembers,
     applied,
     assert_random_runs_find,
@@ -32,7 +33,7 @@ def test_snapshots_deviate_harmlessly() -> None:
         assert judgement.is_accepted, str(judgement)
         return "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
 
-    allowed = ["refuse-and-keep-entries", OF_BUFFERED_RESPONSES]
+    allowed = ["refuse-and-keep-entries", OF_BUFFERED_RESPONSES, *KNOWN_NEGLECTS["sofa_jraft"]]
     with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
         assert_random_runs_find(keeps_entries, fixed, effort=0.02, allow=allowed)
 
