@@ -13,7 +13,13 @@ from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quie
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
-from tests.system.adapters.support import answered_reads, ask_among, repeat_a_read_at_a_deposed_leader, violated
+from tests.system.adapters.support import (
+    KNOWN_NEGLECTS,
+    answered_reads,
+    ask_among,
+    repeat_a_read_at_a_deposed_leader,
+    violated,
+)
 
 DEFAULTS = describe("etcd_raft").options
 
@@ -42,7 +48,7 @@ def test_the_default_suite_finds_the_stale_read() -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize(("library", "options"), [("etcd_raft", ("-drop-repeated-reads",)), ("etcd_raft_v37", ())])
 def test_the_default_suite_accepts_the_workarounds(library: str, options: tuple[str, ...]) -> None:
-    judgement = judge_adapter(adapter(library, *DEFAULTS, "-refuse-demotions", *options))
+    judgement = judge_adapter(adapter(library, *DEFAULTS, "-refuse-demotions", *options), allow=KNOWN_NEGLECTS[library])
     assert judgement.is_accepted, str(judgement)
 
 
@@ -73,6 +79,46 @@ def test_a_demoted_leader_blocks_all_elections(
         for servers in ["21", "12"] * 10:
             ask_among(cluster, servers, "timeout")
         assert bool(cluster.leaders()) != is_stuck
+
+
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+@pytest.mark.parametrize(("to", "is_lost"), [("removed", True), ("learner", False)])
+def test_a_leader_that_becomes_the_only_member_loses_a_read(
+    reproduction: Reproduction, library: str, to: str, is_lost: bool
+) -> None:
+    """Leader 1 removes server 2 while the read r1 waits for a heartbeat response. It answers r2, but never r1."""
+    with reproduction(library, *DEFAULTS, servers="12", is_kept=is_lost and library == "etcd_raft") as cluster:
+        ask_among(cluster, "12", "timeout")
+        cluster.ask("change", "1", member="2", to=to)
+        cluster.pass_on("1", "2")
+        cluster.ask("read", "1", read="r1")
+        cluster.settle("12")
+        for _ in range(5):
+            ask_among(cluster, "12", "heartbeat")
+        ask_among(cluster, "12", "read", read="r2")
+        assert answered_reads(cluster).keys() == ({"r2"} if is_lost else {"r1", "r2"})
+
+
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+@pytest.mark.parametrize("drops_a_change", [True, False])
+def test_a_dropped_change_turns_the_next_one_into_an_empty_entry(
+    reproduction: Reproduction, library: str, drops_a_change: bool
+) -> None:
+    """Leader 1 drops a change because of MaxUncommittedEntriesSize. When it is idle, it ignores the retry, too."""
+    limit = ClusterOptions(library=(("max_uncommitted_bytes", 1),))
+    is_kept = drops_a_change and library == "etcd_raft"
+    with reproduction(library, *DEFAULTS, run_options=limit, is_kept=is_kept) as cluster:
+        ask_among(cluster, "123", "timeout")
+        cluster.ask("propose", "1", value="a")
+        if drops_a_change:
+            cluster.ask("change", "1", member="3", to="removed")
+        cluster.settle("123")
+        assert cluster.states["1"].last == cluster.states["1"].commit == 2
+        ask_among(cluster, "123", "change", member="3", to="removed")
+        assert cluster.states["1"].commit == 3
+        assert (cluster.logs["1"][-1].configuration is None) == drops_a_change
+        ask_among(cluster, "123", "change", member="3", to="removed")
+        assert str(cluster.states["1"].configuration) == "{1, 2}"
 
 
 @pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
