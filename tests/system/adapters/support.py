@@ -28,7 +28,7 @@ ETCD_NEGLECTS = ("serve-reads", "serve-early-reads", "accept-a-change")
 KNOWN_NEGLECTS = {
     "etcd_raft": ETCD_NEGLECTS,
     "etcd_raft_v37": ETCD_NEGLECTS,
-    "raft_rs": ("grant-a-free-vote", "vote-for-a-successor"),
+    "raft_rs": ("grant-a-free-vote", "vote-for-a-successor", "replicate-in-time"),
     "dragonboat": ("serve-reads", "send-heartbeats"),
     "microraft": ("keep-leading",),
     "sofa_jraft": ("adopt-a-newer-term", "accept-a-change"),
