@@ -44,7 +44,7 @@ def test_a_violation_names_its_guard_and_is_replayed(tmp_path: Path, capsys: pyt
     ("options", "said"),
     [
         (["--exploration", "one servr"], "did you mean 'one server'?"),
-        (["--terms", "1", "--allow", "nonsense"], "unknown guard or action"),
+        (["--terms", "1", "--allow", "nonsense"], "unknown guard, action or duty"),
     ],
 )
 def test_invalid_options(options: list[str], said: str, capsys: pytest.CaptureFixture[str]) -> None:
