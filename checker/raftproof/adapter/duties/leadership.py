@@ -35,6 +35,7 @@ class MemberLink:
         unanswered: The requests with entries that were neither answered nor repeated, nor covered by the match index.
         is_heartbeat: Whether it is an empty heartbeat, whose rejection may only make the leader begin to probe.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
+        has_snapshot: Whether it was sent a snapshot. A leader that awaits one may probe without backing off.
         silent_heartbeats: The heartbeat timeouts since `last_sent`.
         round_start: The position of the last heartbeat.
         progress: The state of the member's replication at that heartbeat.
@@ -51,6 +52,7 @@ class MemberLink:
     unanswered: list[msg.AppendEntries] = field(default_factory=list)
     is_heartbeat: bool = False
     rejected: int | None = None
+    has_snapshot: bool = False
     silent_heartbeats: int = 0
     round_start: int | None = None
     progress: object = None
@@ -96,6 +98,7 @@ class MemberLink:
 
     def note_sent(self, message: msg.Message, turn: ObservedTurn) -> None:
         self.last_sent, self.silent_heartbeats = turn.at, 0
+        self.has_snapshot |= isinstance(message, msg.InstallSnapshot)
         if not isinstance(message, msg.Heartbeat):
             is_retry = turn.is_heartbeat or self.last_request is None
             self.is_pipelined = self.is_waiting and not is_retry

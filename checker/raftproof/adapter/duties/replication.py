@@ -100,7 +100,7 @@ def back_off(turn: Turn) -> Iterator[Due]:
     if turn.appends:  # a leader may broadcast each new entry, and repair logs at its heartbeats
         return
     for peer, link in turn.leadership.links.items():
-        rejected = link.rejected_after(turn) if peer in turn.replicates_to else None
+        rejected = link.rejected_after(turn) if peer in turn.replicates_to and not link.has_snapshot else None
         if rejected is not None and rejected > turn.leadership.match_index(turn.after, peer) and turn.stays_leader:
             requests = [sent for sent in turn.sends if sent.to == peer and isinstance(sent, msg.AppendEntries)]
             yield from (Due(request.prev_index < rejected, peer) for request in requests[:1])

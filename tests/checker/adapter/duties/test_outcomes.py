@@ -16,7 +16,13 @@ from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, Cl
 from raftproof.adapter.queued_reference import QueuedServer
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.adapter.schedules.macro_steps import campaign, commits_write, complete, complete_writes
+from raftproof.adapter.schedules.macro_steps import (
+    campaign,
+    commits_write,
+    complete,
+    complete_writes,
+    deliver_until_quiet,
+)
 from raftproof.adapter.suite.situations import recoveries_after
 from raftproof.errors import UsageError
 from raftproof.report.findings.adapters import adapter_report
@@ -307,3 +313,21 @@ def test_an_unrelated_neglect_is_not_the_cause_of_a_stall() -> None:
     standstill = recover(cluster, patience=1)
     assert "send-heartbeats" in neglected(cluster)
     assert (standstill.goal, standstill.cause) == ("read", None)
+
+
+def test_a_leader_that_awaits_a_snapshot_need_not_back_off() -> None:
+    cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup())
+    assert campaign(cluster, "3", "31")
+    first = cluster.messages.latest["3", "2"]
+    complete(deliver_until_quiet(cluster, "31"))
+    cluster.execute_at("compact", "3")
+    cluster.execute_at("propose", "3")
+    snapshot = cluster.messages.latest["3", "2"]
+    complete(deliver_until_quiet(cluster, "31"))
+    cluster.execute_at("compact", "3")
+    for message in (first, snapshot):
+        cluster.deliver(message)
+        for link in (("2", "3"), ("3", "2"), ("2", "3")):
+            cluster.deliver(cluster.messages.latest[link])
+    cluster.execute_at("transfer", "3", member="2")
+    assert neglected(cluster) == []
