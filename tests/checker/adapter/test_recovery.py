@@ -357,3 +357,21 @@ def test_the_suite_accepts_a_habit(habit: str) -> None:
     slow = ["back-off", "replicate-in-time"] if "resends rarely" in habit else []
     judgement = sampled(Cluster(habit, HABITS[habit]), 25_000, servers=None, allow=slow)
     assert judgement.is_accepted, report_text(adapter_report(judgement))
+
+
+class FloodingServer(ReferenceServer):
+    """Answers each response with a heartbeat, but never a read."""
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        super().receive(sender, message)
+        if isinstance(message, core.AppendEntriesResponse):
+            self.heartbeat()
+
+    def read(self, name: str) -> None:
+        pass
+
+
+def test_a_flood_of_messages_ends_a_recovery_early() -> None:
+    cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
+    assert recover(cluster)
+    assert len(cluster.executed) < 2_000

@@ -27,6 +27,9 @@ ROUNDS_PER_SERVER = 4
 MIN_UNCHANGED_ROUNDS = 4
 """With little patience, a recovery also ends after this many rounds without a change, plus one for each server."""
 
+MAX_BACKLOG = 50
+"""Multiplied by the patience. A library that sends more than it can receive would make each further round slower."""
+
 INSISTING_ROUNDS = 2
 """Multiplied by the patience: the rounds in which a request is repeated to a recovered leader that neglects it."""
 
@@ -121,6 +124,7 @@ class Recovery:
                 return None
             rounds = len(self._round_starts)
             is_over = rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds)
+            is_over |= len(cluster.messages.waiting) > self._patience * MAX_BACKLOG
             changes = cluster.changes
             if is_over or not self._schedule.run_round(is_late=2 * rounds >= self._max_rounds):
                 return unmet
