@@ -95,8 +95,10 @@ class Raft {
   countMatch(server, index) {
     this.match[server] = Math.max(this.match[server], index);
     this.next[server] = this.match[server] + 1;
-    const isReplicated = this.isMajority((member) => this.match[member] >= index);
-    if (index > this.commit && isReplicated && this.termAt(index) === this.term) this.commit = index;
+    for (; index > this.commit; index--) {
+      const isReplicated = this.isMajority((member) => this.match[member] >= index);
+      if (isReplicated && this.termAt(index) === this.term) this.commit = index;
+    }
   }
 
   isMajority(agrees) {
