@@ -373,5 +373,5 @@ class FloodingServer(ReferenceServer):
 
 def test_a_flood_of_messages_ends_a_recovery_early() -> None:
     cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
-    assert recover(cluster)
+    assert recover(cluster, patience=2)
     assert len(cluster.executed) < 2_000

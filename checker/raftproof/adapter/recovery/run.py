@@ -27,8 +27,8 @@ ROUNDS_PER_SERVER = 4
 MIN_UNCHANGED_ROUNDS = 4
 """With little patience, a recovery also ends after this many rounds without a change, plus one for each server."""
 
-MAX_BACKLOG = 50
-"""Multiplied by the patience. A library that sends more than it can receive would make each further round slower."""
+MAX_MESSAGES = 1_000
+"""Multiplied by the patience. The rounds of a library that floods the network would otherwise take hours."""
 
 INSISTING_ROUNDS = 2
 """Multiplied by the patience: the rounds in which a request is repeated to a recovered leader that neglects it."""
@@ -117,6 +117,7 @@ class Recovery:
         """Run rounds until all goals are reached or the patience ends; return the goal that is still unmet."""
         cluster = self._cluster
         changed_in_round = 0
+        max_messages = len(cluster.messages.delivered) + self._patience * MAX_MESSAGES
         while self._may_go_on():
             self._round_starts.append(len(cluster.executed))
             unmet = self._goals.request_next()
@@ -124,7 +125,7 @@ class Recovery:
                 return None
             rounds = len(self._round_starts)
             is_over = rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds)
-            is_over |= len(cluster.messages.waiting) > self._patience * MAX_BACKLOG
+            is_over |= len(cluster.messages.delivered) + len(cluster.messages.waiting) > max_messages
             changes = cluster.changes
             if is_over or not self._schedule.run_round(is_late=2 * rounds >= self._max_rounds):
                 return unmet
