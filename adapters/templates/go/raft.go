@@ -147,14 +147,16 @@ func (r *Raft) countVote(voter int) {
 func (r *Raft) countMatch(id, index int) {
 	r.match[id] = max(r.match[id], index)
 	r.next[id] = r.match[id] + 1
-	copies := 0
-	for _, match := range r.match {
-		if match >= index {
-			copies++
+	for ; index > r.Commit; index-- {
+		copies := 0
+		for _, match := range r.match {
+			if match >= index {
+				copies++
+			}
 		}
-	}
-	if index > r.Commit && copies > r.size/2 && r.termAt(index) == r.Term {
-		r.Commit = index
+		if copies > r.size/2 && r.termAt(index) == r.Term {
+			r.Commit = index
+		}
 	}
 }
 

@@ -140,8 +140,11 @@ final class Raft {
     private void countMatch(int server, int index) {
         match[server] = Math.max(match[server], index);
         next[server] = match[server] + 1;
-        long copies = Arrays.stream(match).filter(matched -> matched >= index).count();
-        if (index > commit && copies > size / 2 && termAt(index) == term) commit = index;
+        for (int candidate = commit + 1; candidate <= index; candidate++) {
+            int entry = candidate;
+            long copies = Arrays.stream(match).filter(matched -> matched >= entry).count();
+            if (copies > size / 2 && termAt(entry) == term) commit = entry;
+        }
     }
 
     private void sendEntries(int to) {

@@ -128,9 +128,9 @@ class Raft:
     def count_match(self, server: str, index: int) -> None:
         self.match[server] = max(self.match[server], index)
         self.next[server] = self.match[server] + 1
-        copies = sum(match >= index for match in self.match.values())
-        if index > self.commit and copies >= self.majority and self.term_at(index) == self.term:
-            self.commit = index
+        replicated = sorted(self.match.values())[-self.majority]
+        if replicated > self.commit and self.term_at(replicated) == self.term:
+            self.commit = replicated
 
     def send_entries(self, peer: str) -> None:
         previous = self.next[peer] - 1

@@ -168,9 +168,11 @@ impl Raft {
     fn count_match(&mut self, id: usize, index: usize) {
         self.matched[id] = self.matched[id].max(index);
         self.next[id] = self.matched[id] + 1;
-        let copies = self.matched.iter().filter(|&&matched| matched >= index).count();
-        if index > self.commit && copies > self.size / 2 && self.term_at(index) == self.state.term {
-            self.commit = index;
+        for index in self.commit + 1..=index {
+            let copies = self.matched.iter().filter(|&&matched| matched >= index).count();
+            if copies > self.size / 2 && self.term_at(index) == self.state.term {
+                self.commit = index;
+            }
         }
     }
 
