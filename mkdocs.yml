@@ -87,6 +87,7 @@ nav:
       - Adapter kits: reference/kits.md
       - Guards: reference/guards.md
       - Duties: reference/duties.md
+      - Tapes: reference/tapes.md
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md
       - Supported Python: reference/supported-python.md

@@ -32,6 +32,9 @@ func library(config raft.Config, chosen workarounds, injected fault, moreLeftOut
 	if config.CheckQuorum {
 		can = append(can, "check_quorum", "hears_leader")
 	}
+	if config.ReadOnlyOption == raft.ReadOnlySafe {
+		can = append(can, "lease_free_reads")
+	}
 	if config.AsyncStorageWrites {
 		can = append(can, "pending_writes")
 	}

@@ -154,6 +154,8 @@ class RecordingAdapter:
         if request["do"] == "begin":
             self.finish_run()
         response = self._adapter.ask(request)
+        if "can" in response:  # the steps of a played tape could not be recorded
+            response["can"] = [name for name in response["can"] if name != "play"]
         self._requests.append(request)
         self._responses.append(response)
         return response

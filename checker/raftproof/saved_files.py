@@ -34,6 +34,11 @@ class FileKind(Enum):
         "an adapter schedule",
         "use raftproof judge adapter COMMAND --replay {file}",
     )
+    CORPUS = (
+        "raftproof/corpus/1",
+        "a corpus of tapes",
+        "raftproof judge adapter continues from it if --save names its folder",
+    )
     THREADS_SCHEDULE = (
         "raftproof/threads/1",
         "a threads schedule",

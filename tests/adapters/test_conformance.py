@@ -30,7 +30,10 @@ from tests.support.toolchains import building
 
 SLOW_TO_BUILD = ("go", "java", "rust")
 
-COVERED: set[str] = set()
+OUTSIDE_THE_SERVERS = {"play", "lease_free_reads", "pause", "resume"}
+"""These never reach a kit's server. test_tapes.py tests the request "play"."""
+
+COVERED = set(OUTSIDE_THE_SERVERS)
 
 Function = TypeVar("Function")
 
@@ -116,7 +119,8 @@ def test_the_reference_page_lists_every_capability() -> None:
 def test_a_kit_declares_everything(probe: Probe, language: str) -> None:
     response = probe.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("probe", f"{language} {__version__}")
-    assert sorted(response.can) == sorted(get_args(Capability))
+    lacking = set() if language in ("go", "rust") else {"play"}
+    assert set(response.can) == set(get_args(Capability)) - lacking
     assert response.options == {"limit": (2**40, 1), "offset": (7, 0, -1)}
     assert response.clock == DeclaredClock(1, 5, 9, 0.25)
     header = response.header

@@ -16,11 +16,10 @@ from benchmarks.yardstick.results import Budget, Outcome, read_results
 from benchmarks.yardstick.schemata import Mutant, Schemata, build_schemata, draw_sample
 from benchmarks.yardstick.trials import Trials, form_groups
 
-from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule, replay
-from raftproof.adapter.schedules.events import random_events
+from tests.checker.adapter.adapters import random_run
 from tests.conftest import ROOT
 from tests.support.toolchains import building, missing
 
@@ -61,9 +60,7 @@ class ResponseKeeper(ReferenceAdapter):
 
 def test_recorded_requests_become_a_schedule_that_sends_them_again() -> None:
     adapter = ResponseKeeper()
-    cluster = AdapterCluster(adapter, ClusterSetup(spares=("4",), options=ClusterOptions(pre_vote=True), seed=5))
-    for _ in zip(range(80), random_events(cluster, 1), strict=False):
-        pass
+    cluster = random_run(adapter, ClusterSetup(spares=("4",), options=ClusterOptions(pre_vote=True), seed=5), 400)
     requests = cluster.requests
     assert {"deliver", "propose", "timeout"} <= {request["do"] for request in requests}
     schedule = Schedule(setup_of(requests[0]), tuple(events_of(requests, adapter.responses)))

@@ -36,6 +36,7 @@ static void put_capabilities(const KitLibrary *library) {
     put_capability("change", library->change);
     put_capability("change_voters", library->change_voters);
     put_capability("learners", library->can_have_learners);
+    put_capability("lease_free_reads", library->has_lease_free_reads);
     put_capability("pre_vote", library->can_pre_vote);
     put_capability("batch", library->can_batch);
     put_capability("hears_leader", library->can_hear_leader);

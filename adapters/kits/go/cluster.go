@@ -52,6 +52,12 @@ func (c *cluster[M]) respond(r request) (result response) {
 		return c.begin(r)
 	case "run":
 		return response{Results: c.run(r)}
+	case "play":
+		played := []playedTape{}
+		for _, tape := range r.Tapes {
+			played = append(played, c.play(tape, r.Patience, r.Events))
+		}
+		return response{Played: &played}
 	case "deliver":
 		if r.Message < 0 || r.Message >= len(c.sent.all) {
 			return response{Error: fmt.Sprintf("there is no message %d", r.Message)}
@@ -71,16 +77,7 @@ func (c *cluster[M]) begin(r request) response {
 	if r.PendingWrites && !slices.Contains(c.library.Can, "pending_writes") {
 		return response{Unsupported: "no pending writes"}
 	}
-	for _, old := range c.members {
-		old.discard()
-	}
-	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
-	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil, nil), ids: map[string]int{}}
-	c.begun.Options = map[string]int{}
-	for name, values := range c.library.Options {
-		c.begun.Options[name] = values[0]
-	}
-	maps.Copy(c.begun.Options, r.Options)
+	c.reset(r)
 	steps := []step{}
 	var promises []string
 	for position, name := range c.names {
@@ -93,9 +90,23 @@ func (c *cluster[M]) begin(r request) response {
 	}
 	first := header{"raftproof/trace/1", r.Servers, c.library.Network, c.library.ConfigurationFrom, r.PendingWrites}
 	return response{
-		Peer: c.library.Name, Header: &first, Can: c.library.Can, Promises: promises, Steps: &steps,
+		Peer: c.library.Name, Header: &first, Can: slices.Concat(c.library.Can, []string{"play"}), Promises: promises, Steps: &steps,
 		Options: c.library.Options, Clock: c.library.Clock, Kit: "go " + Version,
 	}
+}
+
+// reset discards the servers of the last run, and takes the settings of the next.
+func (c *cluster[M]) reset(r request) {
+	for _, old := range c.members {
+		old.discard()
+	}
+	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
+	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil, nil), ids: map[string]int{}}
+	c.begun.Options = map[string]int{}
+	for name, values := range c.library.Options {
+		c.begun.Options[name] = values[0]
+	}
+	maps.Copy(c.begun.Options, r.Options)
 }
 
 func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
@@ -116,9 +127,9 @@ func (c *cluster[M]) run(r request) (results []response) {
 	m := c.newMember(r.Server, c.distinct)
 	defer m.discard()
 	for _, earlier := range r.History {
-		m.take(earlier)
+		m.take(&earlier)
 		if m.isUnseen() { // the same inputs to the library as in unseenStep
-			m.take(request{Do: "restart"})
+			m.take(&request{Do: "restart"})
 		}
 		if earlier.CrashAfter != nil {
 			m.stop()
@@ -207,7 +218,7 @@ func (m *member[M]) respond(r request) (result response) {
 }
 
 // take gives the server the input of a request.
-func (m *member[M]) take(r request) {
+func (m *member[M]) take(r *request) {
 	m.host.prepare(r)
 	switch r.Do {
 	case "restart":
@@ -294,7 +305,7 @@ func (m *member[M]) steps(r request) []step {
 	if !m.isUp && r.Do != "restart" {
 		return []step{}
 	}
-	m.take(r)
+	m.take(&r)
 	if r.CrashAfter != nil {
 		defer m.stop()
 	}
@@ -346,7 +357,7 @@ func (m *member[M]) unseenStep(r request) []step {
 	before, log := m.state, m.log
 	whole := m.wholeStep(r)
 	inMemory, logInMemory := m.state, m.log
-	m.take(request{Do: "restart"})
+	m.take(&request{Do: "restart"})
 	saved := m.server.State()
 	m.log = m.host.fillInMembers(nil, m.server.Log())
 	isOnDisk := func(s State, log []Entry) bool {

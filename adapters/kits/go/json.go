@@ -22,6 +22,10 @@ type request struct {
 	CrashAfter                          *int `json:"crash_after"`
 	History, Inputs                     []request
 	Dump                                bool
+	Tapes                               []request
+	Operations, Network                 string // of a tape
+	Patience                            int
+	Events                              bool
 }
 
 type response struct {
@@ -36,6 +40,7 @@ type response struct {
 	Error       string           `json:"error,omitempty"`
 	Unsupported string           `json:"unsupported,omitempty"`
 	Results     []response       `json:"results,omitempty"`
+	Played      *[]playedTape    `json:"played,omitempty"`
 	Hash        []byte           `json:"hash,omitempty"`
 	Dump        json.RawMessage  `json:"dump,omitempty"`
 }

@@ -20,8 +20,8 @@ type Library[M any] struct {
 	Name string
 	// New returns a server with an empty disk. It does not run yet.
 	New func(*Host[M]) Server[M]
-	// Can lists the capabilities: "run", "crash_after", "pre_vote", "batch", "hears_leader" and "learners", and those
-	// of the interfaces below.
+	// Can lists the capabilities: "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners" and
+	// "lease_free_reads", and those of the interfaces below.
 	Can []string
 	// Options lists, for each option of the library, the values that a run may draw. The first value is the default.
 	// Every combination must be valid. Include the smallest limits that the library allows.
@@ -204,8 +204,8 @@ func (h *Host[M]) Refuse(request string) {
 }
 
 // prepare forgets the effects of the last request.
-func (h *Host[M]) prepare(r request) {
-	h.sent, h.answers, h.refused = nil, nil, nil
+func (h *Host[M]) prepare(r *request) {
+	h.sent, h.answers, h.refused = h.sent[:0], nil, nil
 	h.HearsLeader, h.hasLostWrite, h.effectsLeft = r.HearsLeader, false, math.MaxInt
 	if r.CrashAfter != nil {
 		h.effectsLeft = *r.CrashAfter

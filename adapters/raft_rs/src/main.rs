@@ -25,6 +25,9 @@ fn main() {
     if flags.check_quorum {
         can.extend(["check_quorum", "hears_leader"]);
     }
+    if !flags.lease_reads {
+        can.push("lease_free_reads");
+    }
     if flags.async_ready {
         can.push("pending_writes");
     }

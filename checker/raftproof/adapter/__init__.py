@@ -3,8 +3,8 @@
 From the outside in:
 
 - `api` and `verdict`: the entry point and the result type. The `suite` divides one budget among all test methods.
-- `self_check` tests the adapter, whose `capabilities` list the supported features. `schedules` and `explore` choose
-  events.
+- `self_check` tests the adapter, whose `capabilities` list the supported features. `schedules`, `tapes` and
+  `explore` choose events.
 - `duties` checks in each step what a server must do, and `recovery` whether the whole cluster makes progress.
 - `findings` explains failed runs, using `replay` and `shrinking`. `descriptions` describes events for reports.
 - `coverage` finds the inputs that were never sent, and the library's code that never ran.

@@ -22,6 +22,7 @@ from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
 from raftproof.adapter.suite.parts import EXPLORATIONS, ExplorationPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
+from raftproof.adapter.tapes.corpus import SavedCorpus
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.errors import UsageError, unknown_name
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
@@ -53,6 +54,7 @@ def judge_adapter(
     baseline: Path | None = None,
     allow: Collection[str] = (),
     coverage: Collection[str] = (),
+    corpus: SavedCorpus | None = None,
     fail_fast: bool = False,
     max_seconds: float | None = None,
     timeout: float = RESPONSE_TIMEOUT_S,
@@ -69,7 +71,7 @@ def judge_adapter(
 
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
-        effort: How much testing to do: 2 is twice the default. It is measured in requests to the adapter, not in time.
+        effort: How much testing to do: 2 is twice the default. It is measured in steps, not in time.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". The
@@ -85,6 +87,8 @@ def judge_adapter(
             docs/reference/guards.md lists the names, and explains how to accept a whole group.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
+        corpus: The `corpus` of an earlier judgement. The random runs then continue from the rare states that it has
+            reached, and differ from that judgement's runs even with the same seed.
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
         timeout: How long to wait for each response from the adapter, in seconds.
@@ -114,6 +118,7 @@ def judge_adapter(
     methods = tuple(method for method in METHODS if method in only or not only)
     deadline = None if max_seconds is None else time.time() + max_seconds
     plan = SuitePlan(setup, servers, effort, methods, None, accepted(baseline, allow), fail_fast, deadline)
+    plan = replace(plan, corpus=corpus) if corpus else plan
     with recording_coverage(coverage, isinstance(command, Sequence) and ray is None) as recording:
         with running(command, timeout, recording) as adapter, tasks_on(workers, ray) as tasks:
             try:

@@ -39,7 +39,7 @@ class DriftingClocks:
         self.order.append(server)
 
     def stop(self, server: str) -> None:
-        """Stop the clock of a crashed server, so that it no longer holds back the others."""
+        """Stop the clock of a crashed or paused server, so that it no longer holds back the others."""
         self.order = [other for other in self.order if other != server]
         self._leads = {pair: lead for pair, lead in self._leads.items() if server not in pair}
 

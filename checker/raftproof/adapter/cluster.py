@@ -1,6 +1,6 @@
 """The adapter driver: sends events, tracks the reported states and messages, and passes each step to the oracle."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from raftproof.adapter.protocol import (
     ClusterSetup,
     EventKind,
     OptionalKind,
+    PauseKind,
     StoppedError,
     ask_adapter,
     begin_run,
@@ -53,6 +54,7 @@ SPONTANEOUS = ("timeout", "heartbeat", "other")
 """Events that may follow from any request."""
 
 WRITE_EVENTS = frozenset(get_args(WriteEvent))
+PAUSE_EVENTS = frozenset(get_args(PauseKind))
 
 ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "begin": ("start", "other"),
@@ -102,14 +104,13 @@ class AdapterCluster:
         snapshots: For each server, the index up to which it may have compacted its log.
         committed_log: The longest log that any server has committed.
         crashed: The servers that are down.
+        paused: The servers whose processes and clocks stand still, in a run with ticks.
         clocks: Decides which servers may tick, in a run with ticks.
         pending: The number of incomplete writes on each server.
         failed: The servers on which a write has failed since they started. These servers are allowed to stop.
         stalled: The servers whose disk writes are held back. *Macro steps*, which execute many events at once (such as
             a whole election), complete the writes of all other servers.
         lagging: The servers that are kept from applying entries. Macro steps let all other servers apply theirs.
-        interruption: A hook that macro steps call before each delivery. It may execute events, and returns whether to
-            deliver the message.
         changes: The number of steps that have changed a state, a log or a disk.
         start: The steps that the servers took when the run began.
         executed: The events that have been executed, with their results.
@@ -149,11 +150,11 @@ class AdapterCluster:
         self.snapshots = dict.fromkeys(self.servers, 0)
         self.committed_log: list[TracedEntry] = []
         self.crashed: set[str] = set()
+        self.paused: set[str] = set()
         self.pending = dict.fromkeys(self.servers, 0)
         self.failed: set[str] = set()
         self.stalled: set[str] = set()
         self.lagging: set[str] = set()
-        self.interruption: Callable[[Message], bool] | None = None
         self.changes = 0
         self.executed: list[Executed] = []
         self.steps: list[TraceStep] = []
@@ -165,7 +166,7 @@ class AdapterCluster:
         self._first_configuration = TraceConfiguration(frozenset(setup.members))
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
-        self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else {"tick"}
+        self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else {"tick", *PAUSE_EVENTS}
         self.start = Executed(ClusterEvent(BEGIN, "restart", ""), NEW_SERVER, None, False, [], [])
         self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
@@ -276,6 +277,9 @@ class AdapterCluster:
             return is_executed and self.execute(ClusterEvent(event.number, "crash", event.server))
         is_duplicate = message is not None and message.id in self.messages.delivered
         self.executed.append(Executed(event, self.states[event.server], message, is_duplicate, [], []))
+        if event.do in PAUSE_EVENTS:
+            self._note_request(event)
+            return True
         request = event.request(message.id if message else None)
         self.requests.append(request | dict(extra) if extra else request)
         try:
@@ -303,6 +307,8 @@ class AdapterCluster:
 
     def _is_possible(self, event: ClusterEvent, message: Message | None) -> bool:
         if self.is_stopped or not self.supports(event.do) or (event.do == "deliver" and message is None):
+            return False
+        if (event.server in self.paused) != (event.do == "resume"):
             return False
         if event.to == "learner" and "learners" not in self.can:
             return False
@@ -370,6 +376,12 @@ class AdapterCluster:
                 self.pending[server] = self._synced[server] = 0
             case "restart":
                 self.crashed.discard(server)
+                self.clocks.restart(server)
+            case "pause":
+                self.paused.add(server)
+                self.clocks.stop(server)
+            case "resume":
+                self.paused.discard(server)
                 self.clocks.restart(server)
             case "tick":
                 self.clocks.tick(server)

@@ -33,6 +33,8 @@ EVENT_WORDS: Mapping[EventKind, str] = {
     "deliver": "receives",
     "crash": "crashes",
     "restart": "restarts",
+    "pause": "pauses, and its clock stands still",
+    "resume": "resumes",
     **{kind: EVENTS[kind] for kind in get_args(WriteEvent)},
 }
 

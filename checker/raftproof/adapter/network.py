@@ -32,8 +32,8 @@ class SentMessages:
     """All messages of a run.
 
     Attributes:
-        waiting: The messages that were not delivered yet, in the order of sending.
-        old: Those that are set aside (late or lost), and the delivered ones if the network may duplicate them.
+        sent: All messages, in the order of sending.
+        waiting: The messages that were neither delivered nor set aside as late or lost, in the order of sending.
         latest: The last message on each link.
         last_arrived: The last delivered message on each link.
         delivered: The ids of the messages that have arrived.
@@ -41,8 +41,8 @@ class SentMessages:
 
     def __init__(self, network: Network) -> None:
         self.network = network
+        self.sent: list[Message] = []
         self.waiting: list[Message] = []
-        self.old: list[Message] = []
         self.latest: dict[Link, Message] = {}
         self.last_arrived: dict[Link, Message] = {}
         self.delivered: set[MessageId] = set()
@@ -63,6 +63,7 @@ class SentMessages:
             self._by_origin[origin] = message
             self._origins[message.id] = origin
             self.latest[message.sender, message.to] = message
+            self.sent.append(message)
             self.waiting.append(message)
 
     def origin_of(self, message: Message) -> Origin:
@@ -94,15 +95,13 @@ class SentMessages:
             self.set_aside(message)
         else:
             self.waiting[:] = filter(self.may_arrive, self.waiting)
-            self.old[:] = filter(self.may_arrive, self.old)
 
     def set_aside(self, message: Message) -> None:
         """Remove a message from `waiting`. It may still arrive: on a fifo network, until a later one does."""
         for position, waiting in enumerate(self.waiting):
             if waiting is message:
-                self.old.append(self.waiting.pop(position))
+                del self.waiting[position]
                 return
 
     def set_all_aside(self) -> None:
-        self.old += self.waiting
         self.waiting.clear()

@@ -1,5 +1,6 @@
 """Run an adapter as a child process, with JSON lines on stdin and stdout, and error messages on stderr."""
 
+import mmap
 import os
 import select
 import shlex
@@ -7,7 +8,7 @@ import signal
 import subprocess
 import time
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from threading import Thread
@@ -33,6 +34,13 @@ MAX_RESPONSE_TIMEOUT_S = 1e6
 TIME_CHECKS = 10
 """Number of checks within one timeout."""
 
+MEMORY_CHECK_S = 0.25
+MAX_GROWTH_BYTES = 2 * 2**30
+"""An adapter that needs this much more memory during one request is in an endless loop, and is killed."""
+
+RENEWAL_BYTES = 2**30
+"""A larger process is replaced before it plays more tapes, so that a slow leak cannot fill the memory."""
+
 EXIT_TIMEOUT_S = 1.0
 """Time in which an adapter must end by itself after its stdin or stdout is closed."""
 
@@ -47,7 +55,7 @@ class AdapterProcess:
     """An adapter process, started with `command`. `timeout` is the timeout for one response.
 
     On Linux, time in which the adapter waits for a CPU does not count, so the result does not depend on other load.
-    After an error the process is replaced at the next "begin".
+    After an error the process is replaced at the next "begin" or "play".
     """
 
     def __init__(
@@ -73,6 +81,7 @@ class AdapterProcess:
         self._has_responded = False
         self._has_failed = False
         self._has_said_error = False
+        self._next_memory_check = 0.0
         pipe = subprocess.PIPE
         program = self._words[0]
         environment = self.recording.prepare_process() if self.recording else None
@@ -105,15 +114,22 @@ class AdapterProcess:
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values."""
-        if request["do"] != "begin":
+        if request["do"] not in ("begin", "play"):
             return self._ask(request)
         if self._has_said_error and not self._has_failed:
             with suppress(StoppedError):  # it may have ended after that
                 return self._ask(request)
-        if self._has_failed:
+        if self._has_failed or (request["do"] == "play" and self._has_leaked()):
             self.close()
             self._start()
         return self._ask(request)
+
+    def _has_leaked(self) -> bool:
+        """Look at the memory only now and then, because that takes as long as playing a tape."""
+        if time.monotonic() < self._next_memory_check:
+            return False
+        self._next_memory_check = time.monotonic() + MEMORY_CHECK_S
+        return resident_bytes(self._process.pid) > RENEWAL_BYTES
 
     def _ask(self, request: Mapping[str, Any]) -> Any:
         self._has_failed = True  # until the response has proved valid
@@ -138,7 +154,12 @@ class AdapterProcess:
         Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later,
         NoResponseError after a timeout, because a slow adapter is not wrong.
         """
-        line = self._exchange(msgspec.json.encode(request) + b"\n")
+        try:
+            line = self._exchange(msgspec.json.encode(request) + b"\n")
+        except MemoryError as error:
+            kill(self._process)
+            limit = f"{MAX_GROWTH_BYTES / 2**30:g} GiB"
+            raise StoppedError(f"{self.name} grew by more than {limit} in response to {shown(request)}") from error
         if line:
             return line
         if line is None:
@@ -149,21 +170,24 @@ class AdapterProcess:
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
             raise NoResponseError(text)
-        raise StoppedError(text) if self._has_responded else AdapterError(text)
+        # A new process that has only played tapes has started well: the same command has responded before.
+        raise StoppedError(text) if self._has_responded or request["do"] == "play" else AdapterError(text)
 
     def _exchange(self, request: bytes) -> bytes | None:
         """Write a request, return the next line; b"" at the end of the output, None on timeout.
 
         It writes and reads in one loop, and never blocks in either: the timeout must also end an adapter that does not
-        read its input.
+        read its input. Raises MemoryError if the adapter keeps growing.
         """
         stdin = self._stdin.fileno()
         stdout = self._stdout.fileno()
         timeout = None  # most responses need none
+        max_bytes = None
         end = -1
+        wait_s = min(MEMORY_CHECK_S, self.timeout / TIME_CHECKS)
         while end < 0 and len(self._unread) <= MAX_LINE_BYTES:
             request = request and unwritten_part(stdin, request)
-            readable, _, _ = select.select([stdout], [stdin] if request else [], [], self.timeout / TIME_CHECKS)
+            readable, _, _ = select.select([stdout], [stdin] if request else [], [], wait_s)
             if readable:
                 received = os.read(stdout, READ_BYTES)
                 if not received:
@@ -172,6 +196,10 @@ class AdapterProcess:
                 self._unread += received
                 end = self._unread.find(b"\n", searched)
                 continue
+            size = resident_bytes(self._process.pid)
+            max_bytes = max_bytes or size + MAX_GROWTH_BYTES
+            if size > max_bytes:
+                raise MemoryError
             timeout = timeout or CpuTimeout(self._process.pid, self.timeout)
             if timeout.is_over():
                 kill(self._process)  # it may be in an endless loop
@@ -261,12 +289,22 @@ class CpuTimeout:
 
 def cpu_wait_seconds(session: int) -> float:
     """Return how long the threads of a session have waited for a CPU; 0 if unknown."""
-    waited = 0
+    return sum_over(session, lambda process: sum(map(waited_nanoseconds, process.glob("task/*/schedstat")))) / 1e9
+
+
+def resident_bytes(session: int) -> int:
+    """Return the memory that the processes of a session use; 0 if unknown."""
+    return mmap.PAGESIZE * sum_over(session, lambda process: int((process / "statm").read_bytes().split()[1]))
+
+
+def sum_over(session: int, measure: Callable[[Path], int]) -> int:
+    """Add up a figure from the directories in /proc of all processes of a session."""
+    total = 0
     for status in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError, IndexError):  # the process has ended, or the kernel lacks these figures
             if session_of(status) == session:
-                waited += sum(map(waited_nanoseconds, status.parent.glob("task/*/schedstat")))
-    return waited / 1e9
+                total += measure(status.parent)
+    return total
 
 
 def session_of(stat: Path) -> int:

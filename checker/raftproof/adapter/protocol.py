@@ -13,12 +13,15 @@ from raftproof.wording import counted
 OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters", "apply", "tick"]
 """The requests that an adapter gets only if it has declared them."""
 
+PauseKind = Literal["pause", "resume"]
+"""In a run with ticks, a paused process gets no inputs and no ticks. These events need no request to the adapter."""
+
 EventKind = Literal[
-    "timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind, WriteEvent
+    "timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind, WriteEvent, PauseKind
 ]
 Capability = Literal[
     "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
-    OptionalKind,
+    "lease_free_reads", "play", OptionalKind,
 ]  # fmt: skip
 Membership = Literal["voter", "learner", "removed"]
 

@@ -175,11 +175,17 @@ class ReferenceServer(Server):
         return {"type": kind, "term": message.term} | fields
 
 
+class LeaseFreeServer(ReferenceServer):
+    """The core confirms each read with a quorum. Other subclasses of `ReferenceServer` may add a lease."""
+
+    can = (*ReferenceServer.can, "lease_free_reads")  # type: ignore[assignment]
+
+
 class ReferenceAdapter(Cluster):
     """The adapter of the reference implementation, or of other rules, in this process."""
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
-        super().__init__(name, partial(ReferenceServer, variant))
+        super().__init__(name, partial(LeaseFreeServer, variant))
 
 
 def main() -> None:

@@ -22,8 +22,8 @@ from raftproof.adapter.protocol import (
     ask_adapter,
 )
 from raftproof.adapter.recovery import recover
-from raftproof.adapter.schedules.events import MAX_CRASH_AFTER
 from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
+from raftproof.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
 from raftproof.oracle.steps import AppendEntries, Message, PreVote, RequestVote, TraceStep
@@ -196,7 +196,7 @@ class QuestionScripts:
         cluster.expect_recovery("after the restart of the followers")
 
     def unsynced(self) -> None:
-        for effects in range(MAX_CRASH_AFTER):
+        for effects in range(CRASH_POINTS):
             cluster, leader, _ = self.working()
             expect("crash_after" in cluster.can, 'the adapter does not declare "crash_after"', NotApplicableError)
             last = cluster.states[leader].last

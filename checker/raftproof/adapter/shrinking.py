@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from raftproof.adapter.cluster import Executed
+from raftproof.adapter.cluster import PAUSE_EVENTS, Executed
 from raftproof.adapter.protocol import MODES, ClusterEvent
 from raftproof.adapter.replay import Schedule
 from raftproof.engine.shrinking import shrink
@@ -87,7 +87,7 @@ def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
     """Replace each tick of a run by the request for the timer that it has fired, and leave out the other ticks."""
     events = (replace(executed.event, do=executed.fired_timer or executed.event.do) for executed in run)
     setup = schedule.setup._replace(options=replace(schedule.setup.options, ticks=False))
-    return Schedule(setup, tuple(event for event in events if event.do != "tick"), schedule.down)
+    return Schedule(setup, tuple(event for event in events if event.do not in ("tick", *PAUSE_EVENTS)), schedule.down)
 
 
 def without_kinds(schedule: Schedule) -> Iterator[Schedule]:

@@ -14,11 +14,13 @@ from raftproof.adapter.duties.monitor import DutyCounts
 from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
-from raftproof.adapter.suite.batches import BatchResult
-from raftproof.adapter.suite.parts import ExplorationPart, ProbePart, RandomPart, ScriptPart, SuitePart
+from raftproof.adapter.suite.parts import ExplorationPart, ProbePart, ScriptPart, SuitePart, TapePart
+from raftproof.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
+from raftproof.adapter.tapes.corpus import SavedCorpus
 from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
@@ -54,6 +56,20 @@ class SampledPart(NamedTuple):
     requests: int
 
 
+class KitSearch(NamedTuple):
+    """The tapes that the adapter has played by itself. Only its own monitors have watched these steps.
+
+    `suspicions` counts the tapes in which the monitors have noticed something. Of those, the oracle has `confirmed`
+    some as violations, and `dismissed` some. It has not judged the others, because they resembled a judged tape.
+    """
+
+    tapes: int = 0
+    steps: int = 0
+    suspicions: int = 0
+    confirmed: int = 0
+    dismissed: int = 0
+
+
 @dataclass(frozen=True)
 class AdapterJudgement(SuiteJudgement[Reproduction]):
     """The result of testing a Raft library with `judge_adapter`.
@@ -68,6 +84,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The results of the self-check, which tests the adapter itself.
         explorations: The exhaustive searches that were started, including those that did not finish.
         sampled: Summaries of the scripted runs and the random runs.
+        played: The tapes that the adapter has played in its own process, in addition to `sampled`.
+        corpus: The tapes that have reached rare states. Pass it to the next run, which continues from them.
+        restored_features: The number of abstract states in the corpus from which this run has continued.
         sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and recovery tests.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
@@ -89,6 +108,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     questions: tuple[QuestionResult, ...] = ()
     explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
+    played: KitSearch = field(default_factory=KitSearch)
+    corpus: SavedCorpus | None = field(default=None, repr=False)
+    restored_features: int = 0
     sent_inputs: Mapping[str, int] = field(default_factory=dict)
     unseen_inputs: tuple[UnseenInput, ...] = ()
     code_coverage: CodeCoverage | None = None
@@ -134,7 +156,10 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         questions=tuple(suite.questions),
         explorations=tuple(result.exploration for result in results if result.exploration),
         sampled=sampled_parts(results),
-        cluster_sizes=frozenset(cluster_sizes(results)),
+        played=kit_search_of(results),
+        corpus=suite.corpus if any(isinstance(result.part, TapePart) for result in results) else None,
+        restored_features=suite.restored_features,
+        cluster_sizes=frozenset(size for result in results for size in result.cluster_sizes),
         sent_inputs={kind: inputs[kind, True] + inputs[kind, False] for kind, _ in sorted(inputs)},
         unseen_inputs=unseen_inputs(suite, inputs),
         skipped=tuple(dict.fromkeys(left_out(suite))),
@@ -166,6 +191,8 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
         return
     if abandoned := abandoned_runs(suite):
         yield f"{counted(abandoned, 'run')} could not be checked to the end"
+    if unjudged := sum(result.suspicions["like dismissed"] for result in suite.results):
+        yield f"{counted(unjudged, 'suspicious tape')} resembled false alarms, and went unjudged"
     if "applied" not in can:
         yield "the state machine was not checked"
     if plan.single is None:
@@ -219,12 +246,15 @@ def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
     )
 
 
-def cluster_sizes(results: Sequence[BatchResult]) -> Iterator[int]:
-    for result in results:
-        if result.runs and isinstance(result.part, ScriptPart | RandomPart):
-            yield len(result.part.setup.members)
-        elif result.runs and isinstance(result.part, ProbePart):
-            yield from (probe.members for probe in result.part.probes[: result.runs])
+def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
+    suspicions: Counter[SuspicionStage] = sum((result.suspicions for result in results), Counter())
+    return KitSearch(
+        tapes=sum(result.played_tapes for result in results),
+        steps=sum(result.played_steps for result in results),
+        suspicions=suspicions["raised"],
+        confirmed=suspicions["confirmed"],
+        dismissed=suspicions["dismissed"],
+    )
 
 
 def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
@@ -262,9 +292,10 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterato
         yield from (
             f"{name}: 0 in all runs, although the adapter accepts the requests" for name in never_happened(suite)
         )
-    usual = [each for each in suite.results if isinstance(each.part, RandomPart) and len(each.part.setup.members) >= 3]
-    if usual and not any(result.runs for result in usual):
-        yield f"{usual[0].part}: {usual[0].left_out}"
+    tapes = [result for result in suite.results if isinstance(result.part, TapePart)]
+    refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
+    if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):
+        yield f"random tapes: {refusals[0]}"
     is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next(
@@ -300,8 +331,8 @@ def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
 
 
 def method_of(part: SuitePart) -> Method | None:
-    if isinstance(part, RandomPart):
-        return "ticks" if part.method == "ticks" else "random"
+    if isinstance(part, TapePart):
+        return "ticks" if part.setup.options.ticks else "random"
     if isinstance(part, ExplorationPart):
         return "explorations"
     return "scripts" if isinstance(part, ScriptPart | ProbePart) else None
@@ -314,9 +345,9 @@ def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
 
 
 def sampled_steps(results: Sequence[BatchResult]) -> int:
-    return sum(
-        each.steps for each in results if isinstance(each.part, RandomPart) and len(each.part.setup.members) >= 3
-    )
+    """Return the judged steps of the tapes, unless all their clusters are too small for some activities."""
+    tapes = (result for result in results if isinstance(result.part, TapePart))
+    return sum(result.steps for result in tapes if max(result.cluster_sizes, default=0) >= 3)
 
 
 def never_happened(suite: AdapterSuite) -> list[str]:
@@ -337,6 +368,8 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
         yield SkippedPart("explorations", 'the adapter has no state hash ("run")')
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
+        for (members, spares), reason in sorted(result.refused_sizes.items()):
+            yield SkippedPart(f"random tapes with {ClusterSetup().resized(members, spares)}", reason)
         if result.left_out or result.error:
             yield SkippedPart(f"{'the rest of ' if result.runs else ''}{result.part}", result.left_out or result.error)
     explored = {result.part.exploration.name for result in suite.results if isinstance(result.part, ExplorationPart)}
@@ -344,7 +377,7 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     if unexplored and not suite.early_end:
         advice = "raise --effort, or use --exploration NAME"
         yield SkippedPart("exhaustive searches that need a higher --effort", f"{', '.join(unexplored)} ({advice})")
-    if any(isinstance(result.part, RandomPart) for result in suite.results) and (missing := never_happened(suite)):
+    if any(isinstance(result.part, TapePart) for result in suite.results) and (missing := never_happened(suite)):
         yield SkippedPart("events that never happened", ", ".join(missing))
     yield ALWAYS_LEFT_OUT
 

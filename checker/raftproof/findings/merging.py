@@ -9,7 +9,7 @@ from raftproof.findings.causes import DeviatingStep
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FaultClass, Symptom
 from raftproof.judgement import Violation
 
-MAX_VARIANTS = 5
+MAX_VARIANTS = 8
 
 REQUESTS_PER_CIRCUMSTANCE = 10
 """A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""

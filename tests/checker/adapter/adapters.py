@@ -14,10 +14,13 @@ from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
-from raftproof.adapter.schedules.events import EventScheduler
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.rounds import REQUESTS
+from raftproof.adapter.tapes.generator import TapePhase
+from raftproof.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.adapter.tapes.operations import Tape
 from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import Symptom
 from raftproof.model import Network
 from raftproof.raft import MUTANTS
@@ -88,11 +91,12 @@ def by_scripts(adapter: AdapterOrCommand, servers: int, **options: Any) -> Adapt
 
 
 def random_run(adapter: Adapter, setup: ClusterSetup, length: int) -> AdapterCluster:
-    """Execute random events, up to the first violation."""
+    """Play random phases of a tape until the run has at least `length` events, or up to the first violation."""
     cluster = AdapterCluster(adapter, setup)
-    scheduler = EventScheduler(cluster, setup.seed)
+    rng = Rng(setup.seed)
     while len(cluster.executed) < length and cluster.violation is None:
-        cluster.execute(scheduler.next())
+        moves = TapePhase(setup, cluster.can, rng).write(6, is_focused=False)
+        TapeInterpreter(cluster).play(Tape(setup).with_operations(moves))
     return cluster
 
 

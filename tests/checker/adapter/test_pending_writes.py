@@ -193,7 +193,8 @@ def test_each_mutant_is_found_with_the_defaults(mutant: str) -> None:
 def test_the_correct_server_is_accepted_and_the_verdict_says_by_what(effort: float) -> None:
     judgement = judge_adapter(queued_adapter(), effort=effort, only=["random"])
     assert judgement.is_accepted, str(judgement)
-    assert judgement.queue_steps[True] > judgement.queue_steps[False] > 0
+    assert judgement.queue_steps[True] > judgement.queue_steps[False]
+    assert judgement.queue_steps[False] or effort < 0.1  # only a failed write leaves the model
     assert "Pending writes" in [section.title for section in coverage_sections(judgement)]
 
 

@@ -124,9 +124,11 @@ def test_a_size_that_cannot_begin_is_left_out(has_bug: bool) -> None:
             return {"unsupported": "only 3"}
         return {"error": "boom"} if has_bug and request["do"] == "heartbeat" else ask(request)
 
-    judgement = sampled(Changed(only_three), 100, servers=None)
+    judgement = discover(
+        lambda seed: sampled(Changed(only_three), 1_000, servers=None, seed=seed),
+        lambda judgement: any(line.endswith("servers: only 3") for line in judgement.left_out),
+    )
     assert judgement.verdict == ("reject" if has_bug else "accept")
-    assert any(line.endswith("5 servers: only 3") for line in judgement.left_out)
 
 
 ENDS_AFTER_AN_ERROR = """

@@ -97,22 +97,28 @@ def command(program: Path, *options: str) -> list[str]:
     return [str(program), "adapter", "-step-down-on-removal", "-drop-repeated-reads", "-refuse-demotions", *options]
 
 
-@pytest.mark.parametrize("option", OPTIONS)
+@pytest.mark.parametrize("option", ["PreVote", "CheckQuorum", "small"])
 def test_the_library_is_accepted(etcd_raft: Path, option: str) -> None:
-    judgement = sampled(command(etcd_raft, *OPTIONS[option]), network="unordered", allow=KNOWN_NEGLECTS["etcd_raft"])
+    """Without both PreVote and CheckQuorum, a new member can stop all commits: see test_new_member.py."""
+    options = OPTIONS[option] if option == "PreVote" else ("-check-quorum", *OPTIONS[option])
+    judgement = sampled(command(etcd_raft, *options), network="unordered", allow=KNOWN_NEGLECTS["etcd_raft"])
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("servers", [1, 2, 4, 5])
 def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, servers: int) -> None:
     judgement = sampled(
-        command(etcd_raft), servers, effort=0.003, network="unordered", allow=KNOWN_NEGLECTS["etcd_raft"]
+        command(etcd_raft, "-check-quorum"),
+        servers,
+        effort=0.003,
+        network="unordered",
+        allow=KNOWN_NEGLECTS["etcd_raft"],
     )
     assert judgement.is_accepted, str(judgement)
 
 
 def test_the_library_is_accepted_when_messages_are_repeated(etcd_raft: Path) -> None:
-    judgement = sampled(command(etcd_raft), network="duplicating", allow=KNOWN_NEGLECTS["etcd_raft"])
+    judgement = sampled(command(etcd_raft, "-check-quorum"), network="duplicating", allow=KNOWN_NEGLECTS["etcd_raft"])
     assert judgement.is_accepted, str(judgement)
 
 

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::{json, Value};
 
 use crate::changes::Configurations;
+use crate::play::play;
 use crate::words::{change_json, disk_json, message_json, state_json};
 use crate::{dump, Body, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
 
@@ -21,35 +22,47 @@ static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Request {
-    r#do: String,
-    servers: Vec<String>,
-    spares: Vec<String>,
-    pre_vote: bool,
-    pending_writes: bool,
-    batch: Option<usize>,
+pub struct Request {
+    pub r#do: String,
+    pub servers: Vec<String>,
+    pub spares: Vec<String>,
+    pub pre_vote: bool,
+    pub pending_writes: bool,
+    pub batch: Option<usize>,
     /// Wide enough for both signed and unsigned 64-bit seeds.
-    seed: i128,
-    lagging_apply: bool,
-    ticks: bool,
-    options: BTreeMap<String, i64>,
-    add: Vec<String>,
-    remove: Vec<String>,
-    server: String,
-    value: String,
-    member: String,
-    to: String,
-    read: Option<String>,
-    message: usize,
-    hears_leader: bool,
-    crash_after: Option<i64>,
-    history: Vec<Request>,
-    inputs: Vec<Request>,
-    dump: bool,
+    pub seed: i128,
+    pub lagging_apply: bool,
+    pub ticks: bool,
+    pub options: BTreeMap<String, i64>,
+    pub add: Vec<String>,
+    pub remove: Vec<String>,
+    pub server: String,
+    pub value: String,
+    pub member: String,
+    pub to: String,
+    pub read: Option<String>,
+    pub message: usize,
+    pub hears_leader: bool,
+    pub crash_after: Option<i64>,
+    pub history: Vec<Request>,
+    pub inputs: Vec<Request>,
+    pub dump: bool,
+    pub tapes: Vec<Request>,
+    pub patience: usize,
+    pub events: bool,
+    /// Of a tape.
+    pub operations: String,
+    pub network: Option<String>,
 }
 
-fn restart() -> Request {
-    Request { r#do: "restart".into(), ..Request::default() }
+impl Request {
+    pub fn to(action: &str) -> Self {
+        Request { r#do: action.into(), ..Request::default() }
+    }
+}
+
+pub fn restart() -> Request {
+    Request::to("restart")
 }
 
 fn id_of(name: &str) -> Id {
@@ -67,17 +80,23 @@ pub fn serve<S: Server>(library: Library, new: impl Fn(&Setup) -> S) {
     set_hook(Box::new(|panic| PANICS.lock().unwrap().push(text_of(panic.payload()))));
     let mut cluster = Cluster { library, new, begun: Request::default(), members: Vec::new(), sent: Sent::new() };
     for line in std::io::stdin().lines().map_while(Result::ok) {
-        let response = match serde_json::from_str(&line) {
-            Ok(request) => caught(|| cluster.respond(request)),
-            Err(error) => json!({"error": format!("invalid request: {error}")}),
+        let response = match serde_json::from_str::<Request>(&line) {
+            Ok(request) if request.r#do == "play" => cluster.play(&request),
+            Ok(request) => or_error(|| cluster.respond(request)).to_string(),
+            Err(error) => json!({"error": format!("invalid request: {error}")}).to_string(),
         };
         println!("{response}");
     }
 }
 
-fn caught(respond: impl FnOnce() -> Value) -> Value {
+/// Return the result of some work, or the texts of its panics.
+pub fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     PANICS.lock().unwrap().clear();
-    catch_unwind(AssertUnwindSafe(respond)).unwrap_or_else(|_| json!({"error": PANICS.lock().unwrap().join("; then ")}))
+    catch_unwind(AssertUnwindSafe(work)).map_err(|_| PANICS.lock().unwrap().join("; then "))
+}
+
+fn or_error(respond: impl FnOnce() -> Value) -> Value {
+    caught(respond).unwrap_or_else(|text| json!({"error": text}))
 }
 
 fn text_of(panic: &dyn Any) -> String {
@@ -111,21 +130,19 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         if request.pending_writes && !self.library.can.contains(&"pending_writes") {
             return json!({"unsupported": "no pending writes"});
         }
-        for old in self.members.drain(..) {
-            // A library that has failed may panic again when it is dropped.
-            _ = catch_unwind(AssertUnwindSafe(|| drop(old)));
-        }
+        self.discard_members();
         self.begun = request;
         self.sent = Sent::new();
-        self.members = self.begun.servers.iter().chain(&self.begun.spares).map(|name| self.member(name)).collect();
+        self.members = self.new_members(&self.begun);
         let promises = self.members[0].server.promises(&self.members[0].setup);
         let steps: Vec<_> = self.members.iter_mut().flat_map(|each| each.step(&restart(), &mut self.sent)).collect();
         let header = json!({
             "format": "raftproof/trace/1", "servers": self.begun.servers, "network": self.library.network,
             "configuration_from": self.library.configuration_from, "pending_writes": self.begun.pending_writes,
         });
+        let can = [&self.library.can[..], &["play"]].concat();
         let mut response = json!({
-            "peer": self.library.name, "header": header, "can": self.library.can, "steps": steps,
+            "peer": self.library.name, "header": header, "can": can, "steps": steps,
             "options": BTreeMap::from_iter(self.library.options.clone()), "clock": self.library.clock,
             "kit": concat!("rust ", env!("CARGO_PKG_VERSION")),
         });
@@ -135,28 +152,46 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         response
     }
 
-    fn member(&self, name: &str) -> Member<S> {
+    fn discard_members(&mut self) {
+        for old in self.members.drain(..) {
+            // A library that has failed may panic again when it is dropped.
+            _ = catch_unwind(AssertUnwindSafe(|| drop(old)));
+        }
+    }
+
+    /// Return the response as text, because building a `Value` for each feature would take as long as the tapes.
+    fn play(&mut self, request: &Request) -> String {
+        self.discard_members();
+        let played = request.tapes.iter().map(|tape| play(&self.library, request, tape, || self.new_members(tape)));
+        serde_json::to_string(&BTreeMap::from([("played", Vec::from_iter(played))])).expect("its keys are strings")
+    }
+
+    fn new_members(&self, begun: &Request) -> Vec<Member<S>> {
+        begun.servers.iter().chain(&begun.spares).map(|name| self.member(begun, name)).collect()
+    }
+
+    fn member(&self, begun: &Request, name: &str) -> Member<S> {
         let defaults = self.library.options.iter().map(|(name, values)| (name.to_string(), values[0]));
         let setup = Setup {
             id: id_of(name),
-            first_members: ids_of(&self.begun.servers),
-            pre_vote: self.begun.pre_vote,
-            batch: self.begun.batch,
-            seed: self.begun.seed as u64,
-            pending_writes: self.begun.pending_writes,
-            lagging_apply: self.begun.lagging_apply,
-            ticks: self.begun.ticks,
-            options: Rc::new(defaults.chain(self.begun.options.clone()).collect()),
+            first_members: ids_of(&begun.servers),
+            pre_vote: begun.pre_vote,
+            batch: begun.batch,
+            seed: begun.seed as u64,
+            pending_writes: begun.pending_writes,
+            lagging_apply: begun.lagging_apply,
+            ticks: begun.ticks,
+            options: Rc::new(defaults.chain(begun.options.clone()).collect()),
         };
         let configurations = Configurations::new(&setup.first_members);
-        let queue = WriteQueue { is_pending: self.begun.pending_writes, ..WriteQueue::default() };
+        let queue = WriteQueue { is_pending: begun.pending_writes, ..WriteQueue::default() };
         Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default(), queue, configurations }
     }
 
     /// Lead a new server through a history and some inputs. Return the results of the inputs, up to a failure.
     fn run(&mut self, request: &Request) -> Vec<Value> {
         self.sent.ids.get_or_insert_with(HashMap::new);
-        let mut member = self.member(&request.server);
+        let mut member = self.member(&self.begun, &request.server);
         for earlier in &request.history {
             member.repeat(earlier, &self.sent);
         }
@@ -165,7 +200,7 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         }
         let mut results = Vec::new();
         for input in &request.inputs {
-            let mut result = caught(|| member.respond(input, &mut self.sent, &self.library));
+            let mut result = or_error(|| member.respond(input, &mut self.sent, &self.library));
             if result.get("steps").is_none() {
                 results.push(result);
                 break;
@@ -196,6 +231,10 @@ struct Sent<S: Server> {
 impl<S: Server> Sent<S> {
     fn new() -> Self {
         Sent { all: Vec::new(), ids: None }
+    }
+
+    fn message_of(&self, request: &Request) -> Option<&S::Message> {
+        (request.r#do == "deliver").then(|| &self.all[request.message].message)
     }
 
     fn add(&mut self, from: Id, to: Id, message: S::Message, configurations: &Configurations) -> Value {
@@ -234,21 +273,21 @@ impl Known {
 
 /// The writes of a server that have not completed, the oldest first.
 #[derive(Default)]
-struct WriteQueue {
+pub struct WriteQueue {
     /// Otherwise each write is part of the step that has begun it.
     is_pending: bool,
-    writes: Vec<Write>,
+    pub writes: Vec<Write>,
     /// How many of them are on the disk.
-    stored: usize,
+    pub stored: usize,
 }
 
-struct Member<S> {
-    server: S,
+pub struct Member<S> {
+    pub server: S,
     setup: Setup,
     is_up: bool,
     known: Known,
-    queue: WriteQueue,
-    configurations: Configurations,
+    pub queue: WriteQueue,
+    pub(crate) configurations: Configurations,
 }
 
 impl<S: Server> Member<S> {
@@ -263,8 +302,8 @@ impl<S: Server> Member<S> {
         json!({"steps": Vec::from_iter(self.step(request, sent))})
     }
 
-    /// Give the server the input of a request; return its effects.
-    fn take(&mut self, request: &Request, sent: &Sent<S>) -> Host<S> {
+    /// Give the server the input of a request; return its effects. `message` is that of a delivery.
+    pub fn take(&mut self, request: &Request, message: Option<&S::Message>) -> Host<S> {
         let mut host = Host {
             setup: self.setup.clone(),
             hears_leader: request.hears_leader,
@@ -281,7 +320,7 @@ impl<S: Server> Member<S> {
                 self.server.start(&mut host);
                 self.is_up = true;
             }
-            "deliver" => self.server.receive(&mut host, sent.all[request.message].message.clone()),
+            "deliver" => self.server.receive(&mut host, message.expect("a delivery has a message").clone()),
             "timeout" => self.server.timeout(&mut host),
             "heartbeat" => self.server.heartbeat(&mut host),
             "propose" => self.server.propose(&mut host, &request.value),
@@ -320,7 +359,7 @@ impl<S: Server> Member<S> {
         self.server.written(host, self.queue.writes.remove(0));
     }
 
-    fn stop(&mut self) {
+    pub fn stop(&mut self) {
         if self.is_up {
             self.server.crash();
         }
@@ -342,8 +381,8 @@ impl<S: Server> Member<S> {
 
     /// Execute a request with the same inputs to the library as `step`, but report nothing.
     fn repeat(&mut self, request: &Request, sent: &Sent<S>) {
-        if is_unseen(&self.take(request, sent)) {
-            self.take(&restart(), sent);
+        if is_unseen(&self.take(request, sent.message_of(request))) {
+            self.take(&restart(), None);
         }
         if request.crash_after.is_some() {
             self.stop();
@@ -351,7 +390,7 @@ impl<S: Server> Member<S> {
     }
 
     fn step(&mut self, request: &Request, sent: &mut Sent<S>) -> Option<Value> {
-        let host = self.take(request, sent);
+        let host = self.take(request, sent.message_of(request));
         if !self.is_up {
             return None;
         }
@@ -398,7 +437,7 @@ impl<S: Server> Member<S> {
     fn unseen_step(&mut self, request: &Request, host: Host<S>, sent: &mut Sent<S>) -> Option<Value> {
         let before = self.known.clone();
         let whole = self.whole_step(request, host, sent);
-        self.take(&restart(), sent);
+        self.take(&restart(), None);
         let saved = self.look();
         if saved.durable() != before.durable() && saved.durable() == self.known.durable() {
             return whole;
@@ -422,6 +461,6 @@ impl<S: Server> Member<S> {
     }
 }
 
-fn is_unseen<S: Server>(host: &Host<S>) -> bool {
+pub fn is_unseen<S: Server>(host: &Host<S>) -> bool {
     host.has_lost_write && host.sent.is_empty()
 }

@@ -4,7 +4,11 @@
 mod changes;
 mod cluster;
 mod dump;
+mod monitors;
+mod play;
+mod recovery;
 mod words;
+mod world;
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -22,7 +26,8 @@ pub type Id = u64;
 pub struct Library {
     /// The library and its version, for reports.
     pub name: String,
-    /// "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and the optional methods of [`Server`].
+    /// "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads", and the optional
+    /// methods of [`Server`].
     pub can: Vec<&'static str>,
     /// Requests for which the library has no feature, such as "crash", each with the reason.
     pub unsupported: Vec<(&'static str, &'static str)>,

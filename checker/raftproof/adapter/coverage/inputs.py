@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple, get_args
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.cluster import AdapterCluster, Executed
-from raftproof.adapter.protocol import MODES, ClusterEvent, EventKind, OptionalKind
+from raftproof.adapter.protocol import MODES, ClusterEvent, EventKind, OptionalKind, PauseKind
 from raftproof.model import Network
 from raftproof.oracle.steps import InstallSnapshot, TraceConfiguration, TracedEntry, TraceStep, WriteEvent
 
@@ -20,6 +20,7 @@ CHANGES = ("change", "change_voters")
 INPUT_KINDS: Mapping[str, tuple[str, ...]] = {
     **{do: (do,) for do in get_args(EventKind)},
     "restart": ("crash", "restart"),
+    **dict.fromkeys(get_args(PauseKind), ("tick",)),
     **{do: ("pending_writes", do) for do in get_args(WriteEvent)},
     **{f"runs with {mode.title}": (mode.capability,) for mode in MODES.values()},
     "runs with limited batches": ("batch",),
@@ -35,6 +36,7 @@ INPUT_KINDS: Mapping[str, tuple[str, ...]] = {
     "read at a deposed leader": ("read",),
     "read at a follower": ("read",),
     "read at a learner": ("read", "change", "learners"),
+    "read after a pause": ("read", "tick", "lease_free_reads"),
     "timeout with an unapplied membership change": ("apply", "change"),
     "addition of a voter": ("change",),
     "addition of a learner": ("change", "learners"),
@@ -115,10 +117,12 @@ class InputClassifier:
         self._pending = dict.fromkeys(cluster.servers, 0)
         self._last_arrived: dict[tuple[str | None, str], tuple[int, int]] = {}
         self._last_leader_term = 0
+        self._has_resumed = False
         self.advance(cluster.start)
 
     def advance(self, executed: Executed) -> None:
         event = executed.event
+        self._has_resumed |= event.do == "resume"
         if event.do == "deliver":
             self._last_arrived[event.sender, event.server] = (event.source, event.position)
         for step in executed.steps:
@@ -184,6 +188,8 @@ class InputClassifier:
     def _read_kinds(self, executed: Executed) -> Iterator[str]:
         server, state = executed.event.server, executed.before
         members = state.configuration or self._cluster.configurations(self._logs[server])[-1]
+        if self._has_resumed and "lease_free_reads" in self._cluster.can:  # otherwise only a recovery reads
+            yield "read after a pause"
         if state.role == "leader":
             yield "read at a deposed leader" if state.term < self._last_leader_term else "read at a leader"
         elif server in members.learners:

@@ -59,6 +59,7 @@ UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "compact": "a snapshot",
     "transfer": "a transfer",
     "fail": "a failed write",
+    "pause": "a paused process",
 }
 
 

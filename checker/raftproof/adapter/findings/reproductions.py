@@ -23,6 +23,10 @@ from raftproof.judgement import Violation
 from raftspec import properties
 
 MAX_DETAIL_CHARACTERS = 200
+OPTION_WEIGHT = 3
+
+OUTDATED = "messages of an older term"
+"""If these repeat in a standstill, its cause is that a server does not learn of a newer term."""
 
 
 class FaultPattern(NamedTuple):
@@ -43,9 +47,19 @@ class FaultPattern(NamedTuple):
             other.symptom == self.symptom
             and other.needs <= self.needs
             and other.repeating <= self.repeating
+            and (OUTDATED in other.repeating) == (OUTDATED in self.repeating)
             and (other.guards <= self.guards or self.symptom.kind == "standstill")
             for other in known
         )
+
+    def likeness_to(self, known: Iterable["FaultPattern"]) -> float:
+        """Return the largest share of a known violation's ingredients that this one has, if its symptom is the same."""
+
+        def weight(needs: Iterable[str]) -> int:  # few runs have a given option, so it says more about the bug
+            return sum(OPTION_WEIGHT if name.startswith("the option") else 1 for name in needs)
+
+        alike = (other for other in known if other.symptom == self.symptom and other.needs)
+        return max((weight(other.needs & self.needs) / weight(other.needs) for other in alike), default=0)
 
 
 @dataclass(frozen=True)
@@ -248,8 +262,10 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
 
 
 def repeating_types(run: FinishedRun) -> frozenset[str]:
-    loop = run.standstill.loop if run.standstill else ()
-    return frozenset(filter(None, (run.cluster.executed[position].event.message_type for position in loop)))
+    loop = [run.cluster.executed[position] for position in (run.standstill.loop if run.standstill else ())]
+    delivered = [(executed.message, executed.before.term) for executed in loop if executed.message]
+    outdated = [OUTDATED] if any(0 < message.term < term for message, term in delivered) else []
+    return frozenset(filter(None, (executed.event.message_type for executed in loop))).union(outdated)
 
 
 def request_in_words(executed: Executed) -> str:

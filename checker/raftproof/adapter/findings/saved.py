@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from raftproof.adapter.cluster import PAUSE_EVENTS
 from raftproof.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, Schedule
 from raftproof.errors import FormatError
@@ -64,6 +65,7 @@ def saved_schedule(run: FinishedRun, end: int, violation: Violation, failed: Fai
     """Return the first `end` events of a run."""
     cluster, standstill = run
     setup = cluster.setup
+    pauses = sum(event.do in PAUSE_EVENTS for event in cluster.events[:end])
 
     def steps_before(event: int) -> int:
         return len(cluster.steps) - sum(len(executed.steps) for executed in cluster.executed[event:])
@@ -81,7 +83,7 @@ def saved_schedule(run: FinishedRun, end: int, violation: Violation, failed: Fai
         trace=tuple(cluster.steps[: steps_before(end)]),
         spares=setup.spares,
         options=setup.options,
-        requests=tuple(cluster.requests[: 1 + end]),
+        requests=tuple(cluster.requests[: 1 + end - pauses]),
         failed=failed,
         down=standstill.down if standstill else None,
         recovery_start=steps_before(standstill.start) if standstill else None,

@@ -9,16 +9,25 @@ messages and fire the timers, `neglects` finds the neglected duty behind a failu
 """
 
 from raftproof.adapter.recovery.fairness import NEEDED_REQUESTS
-from raftproof.adapter.recovery.quorums import last_position, members_of, removed_servers, required_quorums
+from raftproof.adapter.recovery.quorums import (
+    find_blocked_set,
+    last_position,
+    live_sets,
+    members_of,
+    must_recover,
+    removed_servers,
+)
 from raftproof.adapter.recovery.run import FULL_PATIENCE, Standstill, recover
 
 __all__ = [
     "FULL_PATIENCE",
     "NEEDED_REQUESTS",
     "Standstill",
+    "find_blocked_set",
     "last_position",
+    "live_sets",
     "members_of",
+    "must_recover",
     "recover",
     "removed_servers",
-    "required_quorums",
 ]

@@ -66,6 +66,8 @@ class FairSchedule(ABC):
         cluster.messages.set_all_aside()
         cluster.stalled.clear()
         cluster.lagging.clear()
+        for server in sorted(cluster.paused):
+            cluster.execute_at("resume", server)
         for server in sorted(cluster.failed.difference(self.down)):  # it may have stopped without saying so
             cluster.execute_at("crash", server)
         for server in sorted(cluster.crashed.difference(self.down)):

@@ -1,7 +1,7 @@
 """Decide which servers must recover, and which leader must stay in office."""
 
-from collections.abc import Collection, Sequence
-from itertools import pairwise
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import combinations, pairwise
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.oracle import steps as msg
@@ -42,6 +42,31 @@ def required_quorums(cluster: AdapterCluster, live: Collection[str]) -> set[msg.
 
 def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
     return all(configuration.is_quorum(live) for configuration in required_quorums(cluster, live))
+
+
+def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:
+    """Yield each fitting set of servers that must recover without the others, the smallest first."""
+    present = sorted(set(cluster.servers) - removed_servers(cluster))
+    subsets = (frozenset(servers) for size in range(len(present)) for servers in combinations(present, 1 + size))
+    committed = cluster.configurations(cluster.committed_log)[-1]
+    return (live for live in subsets if committed.is_quorum(live) and fits(live) and must_recover(cluster, live))
+
+
+def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
+    """Return servers that must recover, although none of them can win as a voter of its own latest configuration.
+
+    This happens only during membership changes, and the library then needs a rule for a rare case.
+    """
+    latest = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
+    positions = {server: last_position(log) for server, log in cluster.logs.items()}
+
+    def can_win(server: str, live: frozenset[str]) -> bool:
+        voters = frozenset(other for other in live if positions[other] <= positions[server])
+        return latest[server].is_voter(server) and latest[server].is_quorum(voters)
+
+    if len(set(latest.values())) == 1:
+        return None
+    return next(live_sets(cluster, lambda live: not any(can_win(server, live) for server in live)), None)
 
 
 def lasting_voters(cluster: AdapterCluster, leader: str) -> frozenset[str]:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind
-from raftproof.oracle.steps import Message
+from raftproof.oracle.steps import Message, TracedEntry
 
 ELECTION_ATTEMPTS = 4
 """One timeout may not be enough: the server may first have to step down, or learn the current term."""
@@ -59,8 +59,7 @@ def deliver_until_quiet(
             first = min(inside, key=lambda message: (messages.origin_of(message).source, order[message.to]))
         changes = cluster.changes
         messages.set_aside(first)
-        if cluster.interruption is None or cluster.interruption(first):
-            (deliver or cluster.deliver)(first)
+        (deliver or cluster.deliver)(first)
         quiet = quiet + 1 if cluster.changes == changes else 0
         yield
 
@@ -140,6 +139,10 @@ def replicate(
         is_finished = all(states[server].commit == states[leader].last for server in group)
         if is_finished or quiet_heartbeats == patience or states[leader].role != "leader":
             return
+
+
+def holders_of(cluster: AdapterCluster, entries: list[TracedEntry]) -> list[str]:
+    return [server for server in cluster.servers if cluster.logs[server][: len(entries)] == entries]
 
 
 def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None = None) -> Iterator[None]:

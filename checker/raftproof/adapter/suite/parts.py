@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import cycle, islice
 from random import Random
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -14,6 +14,8 @@ from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entr
 from raftproof.adapter.schedules import figure_8, membership, pending_writes
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.adapter.tapes.generator import TapeGenerator
+from raftproof.engine.simulation.scheduler import Rng
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
 from raftproof.raft.suite.explorations import FIVE_SERVER_ELECTIONS, for_writes_among
@@ -39,48 +41,6 @@ SCRIPTS: Mapping[str, Script] = {
 
 EFFORT_FOR_ALL_PROBES = 0.4
 PROBES_PER_BATCH = 50
-
-RandomMethod = Literal["macro steps", "events", "ticks"]
-
-
-class RandomShare(NamedTuple):
-    """A kind of random runs, and its share of the requests."""
-
-    method: RandomMethod
-    members: int
-    spares: int
-    weight: float
-    pending_writes: bool = False
-
-    def is_possible(self, can: Collection[str]) -> bool:
-        needs = {"change": self.spares, "pending_writes": self.pending_writes, "tick": self.method == "ticks"}
-        return all(name in can for name, is_needed in needs.items() if is_needed)
-
-
-RANDOM_SHARES = (
-    RandomShare("macro steps", 3, 0, 7),
-    RandomShare("macro steps", 3, 1, 7),
-    RandomShare("events", 3, 0, 2.5),
-    RandomShare("macro steps", 4, 0, 1),
-    RandomShare("macro steps", 1, 2, 1.5),
-    RandomShare("macro steps", 2, 1, 3),
-    RandomShare("macro steps", 5, 0, 1.5),
-    RandomShare("macro steps", 4, 1, 1.5),
-    RandomShare("events", 3, 2, 1),
-    RandomShare("events", 5, 0, 0.7),
-    RandomShare("macro steps", 7, 0, 1.5),
-    RandomShare("events", 2, 0, 0.3),
-    RandomShare("events", 1, 0, 0.1),
-    RandomShare("ticks", 3, 0, 2.2),
-    RandomShare("ticks", 3, 1, 1.2),
-    RandomShare("macro steps", 3, 0, 4, pending_writes=True),
-    RandomShare("events", 3, 0, 2, pending_writes=True),
-    RandomShare("macro steps", 3, 1, 2, pending_writes=True),
-    RandomShare("macro steps", 5, 0, 1, pending_writes=True),
-    RandomShare("macro steps", 1, 2, 1, pending_writes=True),
-    RandomShare("events", 2, 1, 0.7, pending_writes=True),
-)
-"""The most productive first. Most bugs show with three servers, and there each request does the most."""
 
 LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
 """Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
@@ -143,17 +103,18 @@ class ProbePart(NamedTuple):
         return "probes"
 
 
-class RandomPart(NamedTuple):
-    """Random runs of one cluster. `weight` is their share of the requests."""
+class TapePart(NamedTuple):
+    """Random tapes, with or without ticks as `setup` says. With `members`, all clusters begin with that many."""
 
-    method: RandomMethod
     setup: ClusterSetup
-    weight: float
+    members: int | None
     capabilities: Capabilities
-    """Each run draws its modes and library options from these."""
 
     def __str__(self) -> str:
-        return f"random {'episodes' if self.method == 'ticks' else self.method}, {self.setup}"
+        return "random tapes with ticks" if self.setup.options.ticks else "random tapes"
+
+    def generator(self, rng: Rng) -> TapeGenerator:
+        return TapeGenerator(self.capabilities, self.setup, self.members, rng)
 
 
 class ExplorationPart(NamedTuple):
@@ -177,7 +138,7 @@ class ShrinkingPart(NamedTuple):
         return "shrinking"
 
 
-SuitePart = ScriptPart | ProbePart | RandomPart | ExplorationPart | ShrinkingPart
+SuitePart = ScriptPart | ProbePart | TapePart | ExplorationPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
@@ -197,18 +158,13 @@ def probe_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | 
     return [ProbePart(tuple(batch), setup, capabilities) for batch in batches]
 
 
-def random_parts(
+def tape_parts(
     capabilities: Capabilities, setup: ClusterSetup, servers: int | None, methods: Collection[str]
-) -> list[RandomPart]:
-    """Return the parts that an adapter can follow; their weights add up to 1. `servers` replaces all sizes."""
-    weights: dict[tuple[RandomMethod, ClusterSetup], float] = {}
-    for share in RANDOM_SHARES:
-        if share.is_possible(capabilities.can) and ("ticks" if share.method == "ticks" else "random") in methods:
-            options = ClusterOptions(pending_writes=share.pending_writes, ticks=share.method == "ticks")
-            sized = setup.resized(servers or share.members, share.spares)._replace(options=options)
-            weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
-    total = sum(weights.values())
-    return [RandomPart(method, sized, weight / total, capabilities) for (method, sized), weight in weights.items()]
+) -> Iterator[TapePart]:
+    if "random" in methods:
+        yield TapePart(setup, servers, capabilities)
+    if "ticks" in methods and "tick" in capabilities.can:
+        yield TapePart(setup._replace(options=ClusterOptions(ticks=True)), servers, capabilities)
 
 
 def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:

@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Generator, Hashable, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache, partial
 from itertools import count, islice
 from typing import Literal, get_args
@@ -21,17 +21,23 @@ from raftproof.adapter.findings.reproductions import FaultPattern, Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.self_check import QuestionResult, check_adapter
-from raftproof.adapter.suite.batches import MAX_SHRUNK_ALIKE, BatchResult, BatchRunner, Knowledge, SuiteBatch
+from raftproof.adapter.suite.batches import BatchRunner
+from raftproof.adapter.suite.collecting import MAX_SHRUNK_ALIKE
 from raftproof.adapter.suite.parts import (
     ExplorationPart,
+    ProbePart,
     ShrinkingPart,
     SuitePart,
+    TapePart,
     explorations_for,
     probe_parts,
-    random_parts,
     script_parts,
+    tape_parts,
 )
+from raftproof.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
+from raftproof.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.budget import SearchProgress
+from raftproof.engine.simulation.scheduler import Rng
 from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.findings.budget import SuiteProgress
 from raftproof.findings.merging import Finding, merge_findings
@@ -44,10 +50,21 @@ Method = Literal["self-check", "scripts", "random", "ticks", "explorations"]
 METHODS: tuple[Method, ...] = get_args(Method)
 
 REQUESTS = 900_000
-"""The default budget: for runs, recoveries and shrinking together."""
+"""The default budget: for runs, recoveries and shrinking together. A step in a kit counts as a part of a request."""
 
 ROUND_REQUESTS = (30_000, 60_000, 120_000)
-"""The requests of the first rounds; all later ones are like the last. A small first round shows shallow bugs soon."""
+"""The requests of the first rounds. A small first round shows shallow bugs soon."""
+
+MAX_ROUNDS = 40
+MAX_ROUND_REQUESTS = 1_000_000
+"""Later rounds are like the last of the first rounds, or larger with a large effort, so that more workers are busy."""
+
+BATCH_REQUESTS = 10_000
+TICKS_EVERY = 4
+"""The size of a batch of tapes. One in this many batches uses ticks, where steps are cheaper but do less."""
+
+MAX_HANGS = 3
+"""A tape that hangs ends only its batch. But each costs several timeouts, so the suite ends after this many."""
 
 SHRINK_REQUESTS = 40_000
 MIN_SHRINK_REQUESTS = 10_000
@@ -55,13 +72,13 @@ MIN_SHRINK_REQUESTS = 10_000
 
 MORE_SHRUNK = 6
 MAX_SHRUNK_REDISCOVERIES = 2
-SHRINKING_SHARE = 0.3
-"""After each round, MORE_SHRUNK runs with known symptoms are shrunk, until shrinking has had its share of the budget.
-Only a few of them are runs that a known bug explains, because shrinking rarely reveals another bug in those."""
+SHRINKING_SHARE = 0.25
+"""After each round, MORE_SHRUNK runs with known symptoms are shrunk. Only a few of them are runs that a known bug
+explains, and none once shrinking has had its share of the budget. Shrinking beyond that share comes on top of the
+budget, so that frequent bugs cannot end the search for rare ones."""
 
-DISCOVERY_BONUS = 2
-MIN_WEIGHT_FACTOR = 0.3
-"""The bounds of the factor by which the results of a part change its share of the next round."""
+MAX_OVERSPENDING = 3
+"""At this multiple of its share, shrinking continues only with new symptoms and unexplained safety violations."""
 
 FAIL_FAST = "--fail-fast"
 
@@ -72,7 +89,10 @@ EXPLORATION_REQUESTS = 2_500
 PROBE_BATCHES_PER_ROUND = 4
 
 EXPLORED_STEPS = 70_000
-"""The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server."""
+EXPLORED_STEPS_WITH_PLAY = 20_000
+"""The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server.
+
+If the adapter plays tapes by itself, these reach the same states far sooner (docs/design/scheduler.md)."""
 
 EXPLORATIONS_PER_ROUND = 6
 LARGEST_EXPLORATION = 1 / 12
@@ -95,6 +115,7 @@ class SuitePlan:
     baseline: tuple[BaselineEntry, ...] = ()
     fail_fast: bool = False
     deadline: float | None = None
+    corpus: SavedCorpus = field(default_factory=SavedCorpus)
 
 
 @cache
@@ -118,8 +139,10 @@ class AdapterSuite:
 
     Attributes:
         questions: The answers of the self-check.
-        results: Those of the finished batches, in the order of the plan.
+        results: The results of the finished batches, in the order of the plan. After each round, those of the probes
+            and of each kind of tapes are added up, so that a long run needs no more memory than a short one.
         explorations: Those that the adapter can follow. The budget may not suffice for all.
+        restored_features: The number of features in the corpus from which the suite has continued.
         early_end: Why the suite has ended before its budget was spent.
     """
 
@@ -136,11 +159,15 @@ class AdapterSuite:
         self._adapter = adapter
         self._progress = progress
         self._announced: set[Hashable] = set()
-        self._positions = count()
+        # A run that continues a corpus must not write the same tapes as the run before it.
+        self._positions = count(plan.corpus.runs << 32)
+        self._tape_parts = list(tape_parts(capabilities, plan.setup, plan.servers, plan.methods))
+        self._corpora = {
+            str(part): plan.corpus.restore(part.setup, part.generator(Rng(0)).could_write) for part in self._tape_parts
+        }
+        self.restored_features = sum(len(corpus.tapes) for corpus in self._corpora.values())
         self._shrunk: Counter[Hashable] = Counter()
         """The number of shrunk runs for each signature, and for each symptom."""
-        self._chosen: set[int] = set()
-        """The identities of the runs among `results` that were chosen for shrinking."""
 
     @property
     def reproductions(self) -> list[Reproduction]:
@@ -159,6 +186,21 @@ class AdapterSuite:
     def _patterns(self) -> frozenset[FaultPattern]:
         shrunk = (result.shrunk for result in self.results if result.shrunk)
         return frozenset(found.pattern for found in shrunk if found.symptom.kind in VIOLATIONS and found.is_repeated)
+
+    @property
+    def _shrinking_cost(self) -> int:
+        return sum(result.requests for result in self.results if result.shrunk)
+
+    @property
+    def _spent(self) -> float:
+        """The part of the budget that has been used, in requests."""
+        on_top = max(0, self._shrinking_cost - SHRINKING_SHARE * REQUESTS * self.plan.effort)
+        return sum(result.cost for result in self.results) - on_top
+
+    @property
+    def corpus(self) -> SavedCorpus:
+        """The corpus for the next run."""
+        return to_saved(self._corpora.values(), self.plan.corpus.runs + 1)
 
     def findings(self) -> list[Finding[Reproduction]]:
         """Return the findings so far, without the deviations that the baseline accepts."""
@@ -207,7 +249,7 @@ class AdapterSuite:
         probes = iter(probe_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_probes else ())
         for number in count():
             parts += [(part, SCRIPT_REQUESTS) for part in islice(probes, PROBE_BATCHES_PER_ROUND)]
-            sampled = list(self._sampling(ROUND_REQUESTS[min(number, len(ROUND_REQUESTS) - 1)]))
+            sampled = list(self._sampling(number))
             # Explorations take longest, so they begin a round. The first round is for shallow bugs.
             parts += [*(self._next_explorations() if number or not sampled else ()), *sampled]
             if not parts:
@@ -215,29 +257,21 @@ class AdapterSuite:
             yield parts
             parts = []
 
-    def _sampling(self, requests: float) -> Iterator[tuple[SuitePart, int]]:
+    def _sampling(self, round_number: int) -> Iterator[tuple[SuitePart, int]]:
+        """Yield the batches of tapes for a round."""
         budget = REQUESTS * self.plan.effort
-        left = budget - sum(result.requests for result in self.results)
-        if left < budget / 50 and any(result.runs for result in self.results):
+        left = budget - self._spent
+        tape_results = [result for result in self.results if isinstance(result.part, TapePart)]
+        if left < budget / 50 and tape_results:
             return
-        requests = min(requests, left)
+        usual = max(ROUND_REQUESTS[-1], min(MAX_ROUND_REQUESTS, budget / MAX_ROUNDS))
+        requests = min(left, ROUND_REQUESTS[round_number] if round_number < len(ROUND_REQUESTS) else usual)
         # A part that could not begin a run would spend nothing, and so never end.
-        failed = {str(result.part) for result in self.results if not result.runs}
-        parts = random_parts(self.capabilities, self.plan.setup, self.plan.servers, self.plan.methods)
-        weights = [part.weight * self._productivity(part) for part in parts]
-        for part, weight in zip(parts, weights, strict=True):
-            if str(part) not in failed:
-                yield part, max(1, round(requests * weight / sum(weights)))
-
-    def _productivity(self, part: SuitePart) -> float:
-        """Return a factor for a part's budget: high if it finds new bugs, low if known bugs end most of its runs."""
-        latest = next((result for result in reversed(self.results) if str(result.part) == str(part)), None)
-        if latest is None or not latest.runs:
-            return 1
-        patterns = self._patterns
-        if any(is_unexplained(found, patterns) for found in latest.faults.values()):
-            return DISCOVERY_BONUS
-        return max(MIN_WEIGHT_FACTOR, 1 - latest.rediscoveries / (latest.runs + latest.recoveries))
+        failed = {str(result.part) for result in tape_results if not result.runs}
+        parts = [part for part in self._tape_parts if str(part) not in failed]
+        batches = max(TICKS_EVERY if len(parts) > 1 else 2, round(requests / BATCH_REQUESTS))
+        for number in range(batches if parts else 0):
+            yield parts[-1 if number % TICKS_EVERY == 1 else 0], max(1, round(requests / batches))
 
     def _shrinking(self) -> Iterator[ShrinkingPart]:
         """Choose the runs to shrink: the shortest for each new symptom, then those that no known bug explains."""
@@ -246,37 +280,42 @@ class AdapterSuite:
             (signature, found, not is_unexplained(found, patterns))
             for result in self.results
             for signature, found in result.faults.items()
-            if id(found) not in self._chosen and self._shrunk[signature] < MAX_SHRUNK_ALIKE
+            if signature not in result.chosen and self._shrunk[signature] < MAX_SHRUNK_ALIKE
         ]
         faults.sort(key=lambda fault: fault[1].length)
         if self.early_end:
             faults = [fault for fault in faults if fault[1].symptom.kind in VIOLATIONS][:1]
-        spent = sum(result.requests for result in self.results if result.shrunk)
-        is_over_budget = spent >= SHRINKING_SHARE * REQUESTS * self.plan.effort
+        overspent = self._shrinking_cost / (SHRINKING_SHARE * REQUESTS * self.plan.effort)
         more = 0
+        chosen: list[FaultPattern] = []
 
-        def rank(fault: tuple[Hashable, Reproduction, bool]) -> tuple[int, ...]:
-            signature, found, is_explained = fault
+        def rank(fault: tuple[Hashable, Reproduction, bool]) -> tuple[float, ...]:
+            _, found, is_explained = fault
             alike = self._shrunk[found.symptom.broad]
-            return alike > 0, is_explained, found.symptom.kind != "safety", alike, self._shrunk[signature]
+            likeness = found.pattern.likeness_to([*patterns, *chosen])
+            return alike > 0, is_explained, found.symptom.kind != "safety", likeness, alike
 
         while faults:
             signature, found, is_explained = min(faults, key=rank)
             faults = [fault for fault in faults if fault[0] != signature]
             if self._shrunk[found.symptom.broad]:
                 more += 1
-                is_urgent = found.symptom.kind == "safety" and not is_explained
-                limit = MAX_SHRUNK_REDISCOVERIES if is_explained else MORE_SHRUNK
-                if more > limit or (is_over_budget and not is_urgent):
+                is_urgent = not is_explained and (found.symptom.kind == "safety" or overspent < MAX_OVERSPENDING)
+                if more > (MAX_SHRUNK_REDISCOVERIES if is_explained else MORE_SHRUNK) or (
+                    overspent >= 1 and not is_urgent
+                ):
                     return
+            chosen.append(found.pattern)
             self._shrunk.update([signature, found.symptom.broad])
-            self._chosen.add(id(found))
+            for result in self.results:
+                if result.faults.get(signature) is found:
+                    result.chosen.add(signature)
             yield ShrinkingPart(found)
 
     def _next_explorations(self) -> list[tuple[SuitePart, int]]:
         done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
         summaries = [result.exploration for result in done if result.exploration]
-        budget = EXPLORED_STEPS * self.plan.effort
+        budget = (EXPLORED_STEPS_WITH_PLAY if "play" in self.capabilities.can else EXPLORED_STEPS) * self.plan.effort
         max_steps = max(MIN_EXPLORED_STEPS, round(LARGEST_EXPLORATION * budget))
         spent = sum(max(each.library_steps, each.states // STATES_PER_STEP) for each in summaries)
         if any(each.ending == "unsound hash" for each in summaries) or spent >= budget:
@@ -291,26 +330,46 @@ class AdapterSuite:
     def _run_round(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
         plan = self.plan
         knowledge = Knowledge(
-            features=sum((result.features for result in self.results), Counter()),
+            suspects=frozenset(suspect for result in self.results for suspect in result.suspects),
             shrunk=self._shrunk.copy(),
-            corpus={str(result.part): result.corpus for result in self.results},
             guards=frozenset(guard for result in self.results for guard in result.examples),
             patterns=self._patterns,
         )
         seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
+        corpora = self._corpora
         batches = [
-            SuiteBatch(part, seed, requests, knowledge, plan.baseline, plan.fail_fast, plan.deadline)
+            SuiteBatch(
+                part, seed, requests, knowledge, corpora.get(str(part)), plan.baseline, plan.fail_fast, plan.deadline
+            )
             for (part, requests), seed in zip(parts, seeds, strict=False)
         ]
         earlier = list(self.results)
         finished: dict[int, BatchResult] = {}
-        with closing(self._completed(tasks, batches)) as results:
-            for batch, result in results:
-                finished[batch.seed] = result
-                self.results = earlier + [finished[each.seed] for each in batches if each.seed in finished]
-                self._report(result)
-                if self.early_end:
-                    return
+        try:
+            with closing(self._completed(tasks, batches)) as results:
+                for batch, result in results:
+                    finished[batch.seed] = result
+                    self.results = earlier + [finished[each.seed] for each in batches if each.seed in finished]
+                    self._report(result)
+                    if self.early_end:
+                        return
+        finally:
+            self._add_up(len(earlier))
+
+    def _add_up(self, first: int) -> None:
+        """Merge the results from a position on into the corpora, and into earlier results of the same part."""
+        kept = self.results[:first]
+        for result in self.results[first:]:
+            if result.corpus is not None:
+                self._corpora[str(result.part)].merge(result.corpus)
+                result.corpus = None
+            is_repeated = isinstance(result.part, TapePart | ProbePart)
+            earlier = next((each for each in kept if is_repeated and str(each.part) == str(result.part)), None)
+            if earlier is None:
+                kept.append(result)
+            else:
+                earlier.add(result)
+        self.results = kept
 
     def _completed(
         self, tasks: Tasks, batches: Sequence[SuiteBatch]
@@ -341,12 +400,11 @@ class AdapterSuite:
                 self._announced.add(finding.main.symptom.broad)
                 prefix = "finding: " if finding.kind in VIOLATIONS else ""
                 self._progress(SuiteProgress(prefix + finding.title, is_news=True))
-        requests = sum(each.requests for each in self.results)
         explored = sum(each.exploration is not None for each in self.results)
-        self._progress(
-            SuiteProgress(f"{requests:,} of {REQUESTS * self.plan.effort:,.0f} requests, {explored} explorations done")
-        )
-        if result.is_silent:
+        share = min(1, self._spent / (REQUESTS * self.plan.effort))
+        steps = sum(each.requests + each.played_steps for each in self.results)
+        self._progress(SuiteProgress(f"{share:.0%} of the budget: {steps:,} steps, {explored} explorations done"))
+        if result.is_silent and (not result.hangs or sum(each.hangs for each in self.results) >= MAX_HANGS):
             self.early_end = self.early_end or result.error or "the adapter did not respond in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
             self.early_end = self.early_end or FAIL_FAST

@@ -12,6 +12,7 @@ from raftproof.adapter.findings.baseline import extend_baseline, read_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.protocol import server_names
 from raftproof.adapter.suite.rounds import METHODS
+from raftproof.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, parse_network, restrict_bounds, with_bounds
@@ -42,8 +43,7 @@ RULES = SUITE.option(
 )
 EFFORT = SUITE.option(
     "FACTOR",
-    "Multiply the amount of testing by FACTOR, such as 0.1 or 10. The amount is measured in requests to the "
-    "adapter, not in seconds.",
+    "Multiply the amount of testing by FACTOR, such as 0.1 or 10. The amount is measured in steps, not in seconds.",
 )
 ONLY = SUITE.option(
     "METHOD",
@@ -55,7 +55,7 @@ SERVERS = SUITE.option(
     "N",
     "Test only clusters that start with N servers. [default: 1 to 7, or 3 if you set a bound such as --terms]",
 )
-SEED = SUITE.option("N", "The random seed. With the same seed, raftproof sends the same requests to the adapter.")
+SEED = SUITE.option("N", "The random seed. With the same seed and saved corpus, raftproof sends the same requests.")
 BASELINE = JUDGING.option(
     "FILE",
     "Accept the known deviations from the specification that this file lists. Create the file with --write-baseline. "
@@ -65,6 +65,11 @@ WRITE_BASELINE = JUDGING.option(
     "FILE",
     "Add this run's deviations from the specification to FILE. Review the file, and then pass it to --baseline.",
     "--write-baseline",
+)
+SAVE = o.OUTPUT.option(
+    "DIR",
+    "Save an HTML report in this folder, along with a file to replay each finding. The folder also keeps the rare "
+    "states that the random runs have reached, and the next run with the same folder continues from them.",
 )
 COVERAGE = o.OUTPUT.option(
     "PACKAGE",
@@ -100,7 +105,7 @@ def adapter(
     new_baseline: Annotated[Path | None, WRITE_BASELINE] = None,
     allow: AllowOption = None,
     network: NetworkOption = None,
-    save: f.SaveReportOption = None,
+    save: Annotated[Path | None, SAVE] = None,
     json: o.JsonOption = None,
     junit: f.JunitOption = None,
     verbose: o.VerboseOption = False,
@@ -121,9 +126,9 @@ def adapter(
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
     events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    The cluster must also recover when the faults stop. To test this, raftproof returns the cluster to one of the rarer
-    states that the faults produced. It then lets at least a majority of the servers run without faults. These servers
-    must elect a leader, commit an entry, and catch up with the leader's log.
+    The cluster must also recover when the faults stop. To test this, raftproof ends each random schedule by letting at
+    least a majority of the servers run without faults. These servers must elect a leader, commit an entry, and catch up
+    with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
     was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If
@@ -171,6 +176,7 @@ def adapter(
                 baseline=baseline,
                 allow=allow or (),
                 coverage=coverage or (),
+                corpus=read_corpus(save / CORPUS_NAME) if save else None,
                 fail_fast=fail_fast,
                 max_seconds=max_seconds,
                 timeout=timeout,
@@ -178,8 +184,7 @@ def adapter(
                 ray=ray,
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
             )
-    f.print_reports(adapter_report(judgement), save, json, junit, verbose)
-    return finish(judgement, new_baseline, json)
+    return finish(judgement, save, json, junit, verbose, new_baseline)
 
 
 def explored_bounds(options: dict[str, Any], servers: int | None, candidates: str | None, cut: str | None) -> Bounds:
@@ -195,8 +200,18 @@ def require_outputs(
         read_baseline(baseline)
 
 
-def finish(judgement: AdapterJudgement, baseline: Path | None, json: str | None) -> int:
-    """Write the baseline. Return the exit code."""
+def finish(
+    judgement: AdapterJudgement,
+    save: Path | None,
+    json: str | None,
+    junit: Path | None,
+    verbose: bool,
+    baseline: Path | None,
+) -> int:
+    """Write the reports, the corpus and the baseline. Return the exit code."""
+    f.print_reports(adapter_report(judgement), save, json, junit, verbose)
+    if save and judgement.corpus:
+        write_corpus(judgement.corpus, save / CORPUS_NAME)
     if baseline:
         added = extend_baseline(baseline, judgement.deviation_counts)
         print_text(f"{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)

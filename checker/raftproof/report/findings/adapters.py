@@ -10,7 +10,7 @@ from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
 from raftproof.adapter.findings.baseline import is_accepted, severity_of
 from raftproof.adapter.findings.reproductions import Reproduction
-from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.adapter.verdict import AdapterJudgement, KitSearch
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judgement import deviation_text
@@ -46,6 +46,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "questions": judgement.questions,
         "explorations": [asdict(each) | {"bounds": each.bounds.to_dict()} for each in judgement.explorations],
         "sampled": [part._asdict() for part in judgement.sampled],
+        "played_by_the_adapter": judgement.played._asdict(),
         "inputs_sent": judgement.sent_inputs,
         "inputs_never_sent": [unseen._asdict() for unseen in judgement.unseen_inputs],
         "code_coverage": judgement.code_coverage and asdict(judgement.code_coverage),
@@ -269,6 +270,11 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "that follow explored paths"
         requests = counted(sum(part.requests for part in parts), "request")
         yield f"Sampled: {runs} {scope}, plus {recoveries}. In total, the adapter received {requests}."
+    if judgement.played.tapes:
+        yield f"Played: {kit_search_text(judgement.played)}"
+    if judgement.restored_features:
+        states = counted(judgement.restored_features, "abstract state")
+        yield f"The random runs continued from a saved corpus of {states}."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
     yield from duty_summary(judgement)
@@ -279,6 +285,17 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     kinds = counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")
     inputs = [f"{kinds} that this run did not exercise (--verbose lists them)"]
     yield from not_covered_summary(judgement, *(inputs if judgement.unseen_inputs else ()))
+
+
+def kit_search_text(played: KitSearch) -> str:
+    text = f"the adapter ran {counted(played.tapes, 'more tape')} by itself, with {counted(played.steps, 'step')} that"
+    text += " only its kit's monitors checked."
+    if played.suspicions:
+        judged = played.confirmed + played.dismissed
+        text += (
+            f" They suspected {played.suspicions:,}; the oracle judged {judged:,} and confirmed {played.confirmed:,}."
+        )
+    return text
 
 
 def exploration_sentences(judgement: AdapterJudgement) -> Iterator[str]:
@@ -320,6 +337,8 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
             )
             for name, runs, recoveries, requests in judgement.sampled
         ]
+        if judgement.played.tapes:
+            facts.append(ReportRow("played", kit_search_text(judgement.played)))
         yield CoverageSection("Sampled", facts, statistics_remark(judgement))
     if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
         yield CoverageSection("Pending writes", [ReportRow(label, text) for label, text in rows])

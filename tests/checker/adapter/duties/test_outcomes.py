@@ -23,7 +23,7 @@ from raftproof.adapter.schedules.macro_steps import (
     complete_writes,
     deliver_until_quiet,
 )
-from raftproof.adapter.suite.situations import recoveries_after
+from raftproof.adapter.suite.collecting import recoveries_after
 from raftproof.errors import UsageError
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text

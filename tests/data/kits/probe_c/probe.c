@@ -115,7 +115,7 @@ int main(void) {
         .receive = receive, .state = state, .entry = entry, .dump = dump, .compact = compact, .read = begin_read,
         .transfer = transfer, .check_quorum = check_quorum, .change = change, .change_voters = change_voters,
         .store = store, .written = written, .failed = failed, .apply = apply, .tick = tick, .crash = crash,
-        .clock = {1, 5, 9, 0.25},
+        .clock = {1, 5, 9, 0.25}, .has_lease_free_reads = true,
         .options = {{"limit", 2, {1LL << 40, 1}}, {"offset", 3, {7, 0, -1}}},
         .promises = promises,
     };

@@ -18,7 +18,7 @@ func main() {
 	kit.Serve(kit.Library[uint64]{
 		Name: "probe", Network: "fifo", ConfigurationFrom: "appended",
 		New: func(host *kit.Host[uint64]) kit.Server[uint64] { return &probe{host: host} },
-		Can: []string{"run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
+		Can: []string{"lease_free_reads", "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
 			"change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes"},
 		Options: map[string][]int{"limit": {1 << 40, 1}, "offset": {7, 0, -1}},
 		Clock:   &kit.Clock{HeartbeatTicks: 1, MinElectionTicks: 5, MaxElectionTicks: 9, MaxDrift: 0.25},

@@ -8,7 +8,7 @@ public final class Probe extends Server {
     private int savedTerm, term, commit, appliedIndex, hidden, statistic;
 
     public static void main(String[] arguments) throws Exception {
-        var can = List.of("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
+        var can = List.of("lease_free_reads", "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
                 "change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes");
         var library = new Cluster.Library("probe", "fifo", "appended", can, List.of("Probe.statistic"), Probe::new)
                 .withOption("limit", 1L << 40, 1)

@@ -81,7 +81,7 @@ serve({
   name: "probe",
   network: "fifo",
   configurationFrom: "appended",
-  can: ["run", "crash_after", "pre_vote", "batch", "hears_leader", "learners"],
+  can: ["run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads"],
   promises: ({ preVote, options }) => [
     ...(preVote ? ["append-or-refuse-writes"] : []),
     ...(options.offset === 0 ? ["forward-writes"] : []),

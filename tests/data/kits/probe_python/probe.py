@@ -14,7 +14,7 @@ from raftproof.kit import Cluster, Json, Server, serve
 
 class Probe(Server):
     header: ClassVar = {"network": "fifo", "configuration_from": "appended"}
-    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
+    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick", "lease_free_reads")
     declared_options: ClassVar = {"limit": (2**40, 1), "offset": (7, 0, -1)}
     declared_clock: ClassVar = {
         "heartbeat_ticks": 1,

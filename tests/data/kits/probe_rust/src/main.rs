@@ -14,7 +14,7 @@ struct Probe {
 
 fn main() {
     let can =
-        "run crash_after pre_vote batch hears_leader learners applied change change_voters compact read transfer \
+        "lease_free_reads run crash_after pre_vote batch hears_leader learners applied change change_voters compact read transfer \
                check_quorum apply tick pending_writes";
     let library = Library {
         network: "fifo",

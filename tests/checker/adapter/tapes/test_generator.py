@@ -1,23 +1,24 @@
-"""Random runs reach the inputs of a real deployment, and the rare combinations of an input and a state."""
+"""Random tapes contain the inputs of a real deployment, in ever different mixtures."""
 
-from collections import Counter
 from collections.abc import Mapping
 from functools import partial
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 
 from raftimpl.core.raft import Raft
-from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import NO_OPTIONS, ClusterSetup
-from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.adapter.schedules.novelty import draw_novel_event
-from raftproof.adapter.schedules.scripted import ScriptedCluster
-from raftproof.adapter.schedules.swarm import INPUT_RATES, Swarm, draw_options
+from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.protocol import NO_OPTIONS, Capability, ClusterOptions, ClusterSetup
+from raftproof.adapter.reference import ReferenceServer
+from raftproof.adapter.tapes.generator import TapeGenerator, draw_options
+from raftproof.adapter.tapes.operations import OPERATION_BYTES, OperationKind
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.kit import Cluster, Host
+from raftproof.model import Network
 from tests.checker.adapter.adapters import Ask, Changed, is_rejected, sampled
 from tests.support.seeds import discover
+
+EVERYTHING = frozenset(get_args(Capability))
 
 
 class FragileMembership(ReferenceServer):
@@ -63,21 +64,22 @@ def test_an_adapter_without_capabilities_gets_no_options() -> None:
     assert {draw_options(NO_OPTIONS, (), {"fixed": (1,)}, Rng(seed)) for seed in range(50)} == {NO_OPTIONS}
 
 
-def test_each_input_is_absent_from_some_runs_and_the_most_frequent_in_others() -> None:
-    cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup().resized(3, 1))
-    runs = [Swarm(cluster, Rng(seed)).input_rates for seed in range(1_000)]
-    assert {kind for rates in runs for kind in INPUT_RATES.keys() - rates} == INPUT_RATES.keys()
-    assert {max(rates, key=rates.get) for rates in runs} >= {"read", "transfer", "compact", "crash", "timeout"}
+def written_tapes(can: frozenset[str], has_ticks: bool) -> list[list[int]]:
+    """Return the kinds of the operations in some fresh tapes."""
+    setup = ClusterSetup(options=ClusterOptions(ticks=has_ticks))
+    generator = TapeGenerator(Capabilities("", Network.DUPLICATING, can), setup, None, Rng(1))
+    return [list(generator.write(None)[0].code[::OPERATION_BYTES]) for _ in range(300)]
 
 
-def test_one_unusual_old_message_is_chosen_before_many_common_ones() -> None:
-    cluster = ScriptedCluster(ReferenceAdapter(), "123")
-    cluster.elect("1", "123")
-    cluster.replicate("1", "123", *"abcde")
-    tried: Counter[int] = Counter()
-    rng = Rng(1)
-    for _ in range(100):
-        draw_novel_event(cluster, tried, rng)
-    cluster.ask("transfer", "1", member="2")
-    cluster.messages.set_all_aside()
-    assert draw_novel_event(cluster, tried, rng).message_type == "TimeoutNow"
+def test_each_operation_is_in_some_tapes_and_absent_from_others() -> None:
+    tapes = [set(kinds) for has_ticks in (False, True) for kinds in written_tapes(EVERYTHING, has_ticks)]
+    assert set.union(*tapes) == set(OperationKind)
+    assert set.intersection(*tapes) <= {OperationKind.CAMPAIGN, OperationKind.RUN, OperationKind.RECOVER}
+
+
+@pytest.mark.parametrize("is_lease_free", [False, True])
+def test_a_read_follows_a_pause_only_if_the_library_has_no_lease(is_lease_free: bool) -> None:
+    tapes = written_tapes(EVERYTHING if is_lease_free else EVERYTHING - {"lease_free_reads"}, has_ticks=True)
+    after_pauses = [kinds[kinds.index(OperationKind.PAUSE) :] for kinds in tapes if OperationKind.PAUSE in kinds]
+    assert after_pauses
+    assert any(OperationKind.READ in kinds for kinds in after_pauses) == is_lease_free

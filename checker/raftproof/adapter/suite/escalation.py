@@ -1,0 +1,83 @@
+"""Try to turn the deviations of a batch into violations, by continuing the runs from there.
+
+A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
+"""
+
+from contextlib import suppress
+from itertools import cycle
+from operator import itemgetter
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import EventKind
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
+from raftproof.adapter.schedules.macro_steps import complete, holders_of, split
+from raftproof.adapter.suite.collecting import RunCollector
+from raftproof.adapter.tapes.generator import TapePhase
+from raftproof.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.adapter.tapes.operations import Tape
+from raftproof.engine.simulation.scheduler import Rng
+
+RECOVERY_SHARE = 0.15
+SEARCH_SHARE = 0.6
+"""Relative to a batch's budget: the requests for recoveries after deviations, and for the search after unsafe ones."""
+
+MIN_RECOVERY_REQUESTS = 600
+
+FIRST_SEARCH_REQUESTS = 2_500
+"""At least this many follow a new deviation, which may not occur again."""
+
+MAX_SEARCH_STARTS = 6
+MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
+
+
+def recover_after_deviations(runs: RunCollector) -> None:
+    budget = runs.result.cost + max(MIN_RECOVERY_REQUESTS, RECOVERY_SHARE * runs.batch.requests)
+    for schedule in list(runs.after_deviations):
+        if not runs.may_go_on(budget):
+            return
+        runs.result.recoveries += 1
+        runs.confirm_and_add(replay(runs.adapter, schedule, "properties", runs.patience))
+
+
+def search_after_unsafe_deviations(runs: RunCollector) -> None:
+    """Continue each run with a split, first at once, and then after some random moves."""
+    result, rng = runs.result, runs.rng
+    guards = (guard for guard, example in result.examples.items() if not example.is_neglect)
+    is_new = any(guard not in runs.batch.knowledge.guards for guard in guards)
+    requests = max(SEARCH_SHARE * runs.batch.requests, is_new * FIRST_SEARCH_REQUESTS)
+    budget = result.cost + (FIRST_SEARCH_REQUESTS if result.shrunk else requests)
+    starts = [start for _, start in sorted(runs.unsafe_starts.values(), key=itemgetter(0))[:MAX_SEARCH_STARTS]]
+    for attempt, start in enumerate(cycle(starts)):
+        if not runs.may_go_on(budget):
+            return
+        is_first = attempt < len(starts)
+        cluster = replay(runs.adapter, start, "properties").cluster
+        with suppress(*END_OF_RUN):
+            if cluster.has_pending_writes:
+                lose_or_stall_writes(cluster, loses=is_first or rng.chance(0.3))
+            if cluster.setup.options.lagging_apply and (is_first or rng.chance(0.7)):
+                # An outdated configuration does harm only while its server's state machine stays behind.
+                cluster.lagging = {event.server for event in start.events[-1:]}
+            if is_first:  # an entry that was committed too early is lost without its few holders
+                complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+            else:
+                split_at_random(cluster, rng)
+        runs.confirm_and_add(FinishedRun(cluster))
+
+
+def lose_or_stall_writes(cluster: AdapterCluster, loses: bool) -> None:
+    """A promise that is not on the disk does harm only if the write is lost: now, or after more steps."""
+    cluster.stalled = set() if loses else set(cluster.writers)
+    for server in sorted({*cluster.writers, *cluster.failed}) if loses else ():
+        cluster.reboot(server)
+
+
+def split_at_random(cluster: AdapterCluster, rng: Rng) -> None:
+    """Make some moves, and split the cluster, often between the servers that have some log and the others."""
+    moves = TapePhase(cluster.setup, cluster.can, rng).write(rng.one_of(MOVES_BEFORE_SPLIT), is_focused=True)
+    TapeInterpreter(cluster).play(Tape(cluster.setup).with_operations(moves))
+    side = holders_of(cluster, cluster.logs[rng.one_of(cluster.servers)])
+    if len(side) == len(cluster.servers) or rng.chance(0.5):
+        side = [server for server in cluster.servers if rng.chance(0.5)]
+    changes: tuple[EventKind | None, ...] = (None, "change", "change_voters") if cluster.setup.spares else (None,)
+    complete(split(cluster, side, rng.one_of(changes)))

@@ -1,0 +1,120 @@
+"""The input and the result of a batch. Both are plain values, because they travel between processes."""
+
+from collections import Counter
+from collections.abc import Hashable
+from dataclasses import dataclass, field, fields
+from typing import Literal, NamedTuple
+
+from raftproof.adapter.coverage.inputs import InputCounts
+from raftproof.adapter.duties.monitor import DutyCounts
+from raftproof.adapter.explore.search import ExplorationSummary
+from raftproof.adapter.findings.baseline import BaselineEntry
+from raftproof.adapter.findings.reproductions import FaultPattern, Reproduction
+from raftproof.adapter.suite.parts import SuitePart
+from raftproof.adapter.tapes.corpus import Corpus
+from raftproof.adapter.tapes.suspicions import Suspect
+from raftproof.findings.symptoms import DeviationKind
+from raftproof.judgement import Deviation
+
+PLAYED_STEPS_PER_REQUEST = 40
+"""The budget counts this many steps in a kit as one request, because they take about as long."""
+
+SuspicionStage = Literal["raised", "confirmed", "dismissed", "like dismissed"]
+
+
+class Knowledge(NamedTuple):
+    """The results of earlier rounds."""
+
+    suspects: frozenset[Suspect]
+    """The reduced tapes whose suspicions the oracle has confirmed."""
+    shrunk: Counter[Hashable]
+    """The number of shrunk runs for each signature."""
+    guards: frozenset[str]
+    """The guards that were false."""
+    patterns: frozenset[FaultPattern]
+    """The patterns of the shrunk violations."""
+
+
+class SuiteBatch(NamedTuple):
+    """`requests` is the batch's budget. Only tapes have a `corpus`. `deadline` is a value of `time.time()`."""
+
+    part: SuitePart
+    seed: int
+    requests: int
+    knowledge: Knowledge
+    corpus: Corpus | None = None
+    baseline: tuple[BaselineEntry, ...] = ()
+    fail_fast: bool = False
+    deadline: float | None = None
+
+
+@dataclass
+class BatchResult:
+    """The results of a batch, or of several batches of one part.
+
+    Attributes:
+        steps: The judged steps. In replays for a recovery, only the properties are checked.
+        abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
+        played_steps: The steps that the adapter has played by itself, in `played_tapes` and to reduce suspicious ones.
+        hangs: The number of played tapes to which the adapter has not responded.
+        queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
+        deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
+        promises: The optional duties that the adapter has promised in any run.
+        faults: For each signature that is still wanted, the shortest run.
+        chosen: The signatures whose runs in `faults` have been chosen for shrinking.
+        shrunk: The result of a `ShrinkingPart`.
+        corpus: What the batch has added to its corpus.
+        refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
+        left_out: Why the adapter cannot follow the part.
+        error: How the adapter has broken the protocol outside a run, or has not responded.
+    """
+
+    part: SuitePart
+    requests: int = 0
+    steps: int = 0
+    runs: int = 0
+    abandoned_runs: int = 0
+    recoveries: int = 0
+    played_tapes: int = 0
+    played_steps: int = 0
+    hangs: int = 0
+    suspicions: Counter[SuspicionStage] = field(default_factory=Counter)
+    suspects: set[Suspect] = field(default_factory=set)
+    cluster_sizes: set[int] = field(default_factory=set)
+    statistics: Counter[str] = field(default_factory=Counter)
+    inputs: InputCounts = field(default_factory=Counter)
+    queue_steps: Counter[bool] = field(default_factory=Counter)
+    deviations: Counter[DeviationKind] = field(default_factory=Counter)
+    examples: dict[str, Deviation] = field(default_factory=dict)
+    duties: DutyCounts = field(default_factory=Counter)
+    promises: set[str] = field(default_factory=set)
+    faults: dict[Hashable, Reproduction] = field(default_factory=dict)
+    chosen: set[Hashable] = field(default_factory=set)
+    shrunk: Reproduction | None = None
+    corpus: Corpus | None = None
+    unsupported: dict[str, str] = field(default_factory=dict)
+    refused_sizes: dict[tuple[int, int], str] = field(default_factory=dict)
+    exploration: ExplorationSummary | None = None
+    left_out: str = ""
+    error: str = ""
+    is_silent: bool = False
+
+    @property
+    def cost(self) -> float:
+        """The part of the suite's budget that was used, in requests."""
+        return self.requests + self.played_steps / PLAYED_STEPS_PER_REQUEST
+
+    def add(self, later: "BatchResult") -> None:
+        """Add a later result of the same part. Numbers are added, and of any other values, the first is kept."""
+        for signature, found in later.faults.items():
+            if signature in self.chosen or found.length < self.faults.get(signature, found).length:
+                self.faults[signature] = found
+                self.chosen.discard(signature)
+        for name in (each.name for each in fields(self)):
+            own, other = getattr(self, name), getattr(later, name)
+            if type(own) in (int, Counter):
+                setattr(self, name, own + other)
+            elif isinstance(own, set | dict):
+                setattr(self, name, own | other | own)
+            else:
+                setattr(self, name, own or other)

@@ -1,0 +1,133 @@
+"""An adapter that plays tapes only raises suspicions. The oracle decides, and no failure of the adapter is lost."""
+
+import sys
+from collections.abc import Mapping
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+import pytest
+
+from raftimpl.core.raft import Raft
+from raftproof.adapter import process
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import AdapterError, ClusterSetup, StoppedError
+from raftproof.adapter.reference import ReferenceServer
+from raftproof.adapter.tapes.kits import CRASH, HANG, KitPlayer
+from raftproof.adapter.tapes.operations import OperationKind as Do
+from raftproof.adapter.tapes.operations import Tape, TapeOperation
+from raftproof.adapter.tapes.suspicions import TapeReducer, suspect_of
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.text import report_text
+from tests.checker.adapter.adapters import responding, sampled
+from tests.checker.adapter.tapes.support import PlayingAdapter
+from tests.conftest import ROOT
+from tests.support.seeds import discover
+
+HARMLESS = Tape(ClusterSetup()).with_operations([TapeOperation(Do.CAMPAIGN)])
+FATAL = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), TapeOperation(Do.TRANSFER, 0, 1)])
+
+
+def dying(way: str) -> list[str]:
+    return ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.checker.adapter.tapes.support", way]
+
+
+def test_played_steps_are_reported_apart_from_the_judged_ones() -> None:
+    judgement = sampled(PlayingAdapter(), 10)
+    assert judgement.is_accepted, str(judgement)
+    assert 0 < judgement.checked < judgement.played.steps
+    assert "only its kit's monitors checked" in " ".join(report_text(adapter_report(judgement), None, True).split())
+
+
+def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
+    def suspect(cluster: AdapterCluster) -> str:
+        return "a hunch" if cluster.executed else ""
+
+    judgement = sampled(PlayingAdapter(suspect=suspect), 50)
+    assert (judgement.verdict, judgement.played.confirmed) == ("accept", 0)
+    assert judgement.played.dismissed > 0
+    assert "resembled false alarms" in judgement.headline
+
+
+class TwoBugs(ReferenceServer):
+    """Fails with the same words at every read, and at a transfer after a snapshot."""
+
+    def read(self, name: str) -> None:
+        raise RuntimeError("the same symptom")
+
+    def transfer(self, member: str) -> None:
+        if self.server.log.snapshot.last_included_index:
+            raise RuntimeError("the same symptom")
+
+
+@pytest.mark.thorough
+def test_a_frequent_bug_does_not_hide_a_rare_one_with_the_same_symptom() -> None:
+    def last_requests(seed: int) -> set[str]:
+        [finding] = sampled(PlayingAdapter(partial(TwoBugs, Raft)), 30_000, seed=seed).findings[:1]
+        return {found.saved.events[-1].do for found in finding.reproductions}
+
+    discover(last_requests, lambda requests: requests >= {"read", "transfer"}, at_least=2, of=3)
+
+
+def test_a_reduced_tape_has_only_the_ingredients_that_its_suspicion_needs() -> None:
+    noise = [TapeOperation(Do.CRASH, 2), TapeOperation(Do.COMPACT), TapeOperation(Do.REPEAT)]
+    tape = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), *noise, TapeOperation(Do.READ)])
+    kit = KitPlayer(PlayingAdapter(partial(TwoBugs, Raft)))
+    reducer = TapeReducer(kit, tape, kit.play([tape])[0].suspicion)
+    assert suspect_of(reducer.reduce_ingredients(), "").ingredients == {"READ"}
+    assert list(reducer.reduce_fully().operations()) == [TapeOperation(Do.READ)]
+
+
+class Fragile(PlayingAdapter):
+    """Stands for a process that ends whenever it plays a transfer, although it survives the same single request."""
+
+    def _play(self, fields: Mapping[str, Any], patience: int, with_events: bool) -> Any:
+        if Do.TRANSFER in bytes.fromhex(fields["operations"])[::4]:
+            raise StoppedError("it has ended")
+        return super()._play(fields, patience, with_events)
+
+
+def test_a_crash_is_traced_to_its_tape_and_loses_no_other() -> None:
+    played = KitPlayer(Fragile()).play([HARMLESS, FATAL, HARMLESS])
+    assert [(tape.suspicion, bool(tape.features)) for tape in played] == [("", True), (CRASH, False), ("", True)]
+
+
+def test_a_crash_that_the_oracle_cannot_repeat_is_not_accepted() -> None:
+    judgement = discover(lambda seed: sampled(Fragile(), 100, seed=seed), lambda found: found.played.suspicions)
+    assert not judgement.is_accepted
+    assert "the adapter ends when it plays the tape" in judgement.adapter_errors[0]
+
+
+@pytest.mark.parametrize("response", [{"error": "what?"}, {"played": []}, {"played": [{"steps": 1, "down": ["9"]}]}])
+def test_an_invalid_response_is_an_error_of_the_adapter(response: dict[str, Any]) -> None:
+    with pytest.raises(AdapterError, match="invalid response"):
+        KitPlayer(responding("play", response)).play([HARMLESS])
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("way", "suspicion"), [("exits", CRASH), ("leaks", CRASH), ("hangs", HANG)])
+def test_a_real_process_is_replaced(way: str, suspicion: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(process, "MAX_GROWTH_BYTES", 2**28)
+    with closing(AdapterProcess(dying(way), timeout=5)) as adapter:
+        kit = KitPlayer(adapter)
+        assert [played.suspicion for played in kit.play([HARMLESS, FATAL])] == ["", suspicion]
+        assert kit.play([HARMLESS])[0].suspicion == ""
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("way", "kind"), [("exits", "panic"), ("hangs", "adapter")])
+def test_the_suite_reports_the_schedule_of_a_crash_or_a_hang_and_goes_on(way: str, kind: str) -> None:
+    judgement = sampled(dying(way), 6_000, timeout=5)
+    assert (judgement.findings[0].kind, judgement.findings[0].main.saved.events[-1].do) == (kind, "transfer")
+    assert judgement.played.suspicions > 1
+
+
+@pytest.mark.thorough
+def test_a_process_that_has_grown_is_replaced_before_it_plays_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(process, "RENEWAL_BYTES", 0)
+    monkeypatch.setattr(process, "MEMORY_CHECK_S", 0)
+    with closing(AdapterProcess(dying("exits"))) as adapter:
+        first = adapter._process
+        KitPlayer(adapter).play([HARMLESS])
+        assert first.poll() is not None
