@@ -73,10 +73,13 @@ impl Adapter {
         self.call(host, |node, _| _ = node.propose_conf_change(Vec::new(), change));
     }
 
-    /// The library panics if it campaigns while a snapshot is being written.
+    /// The library panics if it campaigns while a snapshot is being written, or as a sole voter while entries are.
     fn must_not_campaign(&self) -> bool {
-        let cache = self.process().node.store();
-        self.flags.workarounds && cache.machine.entries.len() < cache.compacted.len()
+        let (raft, cache) = (&self.process().node.raft, self.process().node.store());
+        let is_sole_voter = raft.prs().is_singleton() && raft.state != StateRole::Leader;
+        let writes_entries = raft.raft_log.persisted < raft.raft_log.last_index();
+        self.flags.workarounds
+            && (cache.machine.entries.len() < cache.compacted.len() || (is_sole_voter && writes_entries))
     }
 
     /// Return whether a workaround or a precaution keeps a message from the library.
@@ -103,8 +106,13 @@ fn tick_after(node: &mut RawNode<Cache>, elapsed: usize) {
 }
 
 /// Tell a leader what a transport would have noticed since the last heartbeat.
-fn report_transport(node: &mut RawNode<Cache>, setup: &Setup) {
-    let last = node.raft.raft_log.last_index();
+fn report_transport(node: &mut RawNode<Cache>, setup: &Setup, flags: Flags) {
+    let (last, committed) = (node.raft.raft_log.last_index(), node.raft.raft_log.committed);
+    for (_, peer) in node.raft.mut_prs().iter_mut() {
+        if peer.pending_request_snapshot > committed && !flags.no_precautions {
+            peer.pending_request_snapshot = raft::INVALID_INDEX; // as the follower does at this heartbeat
+        }
+    }
     let peers = node.raft.prs().iter().filter(|(&id, _)| id != setup.id);
     for (id, state, matched) in Vec::from_iter(peers.map(|(&id, peer)| (id, peer.state, peer.matched))) {
         if state == ProgressState::Snapshot {
@@ -115,7 +123,10 @@ fn report_transport(node: &mut RawNode<Cache>, setup: &Setup) {
             node.report_unreachable(id);
         }
         if is_on(setup, "resize_inflights") {
-            node.raft.adjust_max_inflight_msgs(id, 1 + (last + id) as usize % 4);
+            // A limit of 0 pauses a follower. It lasts for one heartbeat, or the follower would never catch up.
+            let was_paused = node.raft.prs().get(id).is_some_and(|peer| peer.ins.full() && peer.ins.count() == 0);
+            let is_pause = matched == last && !was_paused;
+            node.raft.adjust_max_inflight_msgs(id, ((last + id) as usize % 5).max(usize::from(!is_pause)));
             node.raft.maybe_free_inflight_buffers();
         }
     }
@@ -145,9 +156,10 @@ impl Server for Adapter {
     }
 
     fn heartbeat(&mut self, host: &mut Host) {
+        let flags = self.flags;
         if self.process().is_leader() {
             self.call(host, |node, setup| {
-                report_transport(node, setup);
+                report_transport(node, setup, flags);
                 tick_after(node, 0);
             });
         }
@@ -168,9 +180,10 @@ impl Server for Adapter {
         if self.must_not_campaign() {
             return;
         }
+        let flags = self.flags;
         self.call(host, |node, setup| {
             if node.raft.state == StateRole::Leader {
-                report_transport(node, setup);
+                report_transport(node, setup, flags);
             }
             // The library draws the timeout from a generator that cannot be seeded.
             let timeout = CLOCK.election_ticks(setup, node.raft.term);
@@ -195,8 +208,10 @@ impl Server for Adapter {
             if !host.setup.ticks {
                 process.node.raft.election_elapsed = if host.hears_leader { 0 } else { ELECTION_TICKS };
             }
-            if !process.flags.no_precautions && message.term > process.node.raft.term {
-                // A new leader may need this server's acknowledgement to learn that the requested index is committed.
+            let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
+            let is_uncommitted = is_heartbeat && message.commit < process.node.raft.pending_request_snapshot;
+            if !process.flags.no_precautions && (is_uncommitted || message.term > process.node.raft.term) {
+                // The leader may need this server's acknowledgement to commit the requested index.
                 process.node.raft.pending_request_snapshot = raft::INVALID_INDEX;
             }
             let is_pre_vote = message.get_msg_type() == MessageType::MsgRequestPreVote;
@@ -246,9 +261,7 @@ impl Server for Adapter {
                 cache.replace_log(cache.machine.entries[..index as usize].to_vec(), &cache.entries_after(index));
                 disk.compact(&cache.machine, index);
             }
-            let log = &process.node.raft.raft_log;
-            let is_allowed = process.flags.no_precautions || log.committed == log.last_index();
-            if is_on(&host.setup, "request_snapshot") && is_allowed {
+            if is_on(&host.setup, "request_snapshot") {
                 _ = process.node.request_snapshot();
             }
         });

@@ -129,7 +129,7 @@ pub fn config(setup: &Setup, flags: Flags, applied: u64) -> Config {
 pub fn promises(setup: &Setup, flags: Flags) -> Vec<&'static str> {
     let config = config(setup, flags, 0);
     // With these options, the leader may probe a follower that is up to date, or wait for its own entries.
-    let delays = ["report_unreachable", "request_snapshot", "fetch_entries_later"];
+    let delays = ["report_unreachable", "request_snapshot", "fetch_entries_later", "resize_inflights"];
     let sends_at_once = !delays.iter().any(|switch| is_on(setup, switch));
     let duties: [(bool, &[&str]); 10] = [
         (true, &["answer-an-old-candidate", "wait-after-a-vote", "begin-with-a-no-op", "append-or-refuse-writes"]),
