@@ -110,3 +110,24 @@ def test_etcd_is_accepted_with_the_workarounds() -> None:
 def test_a_fault_of_the_writes_in_the_adapter_of_etcd_is_found(fault: str) -> None:
     judgement = discover_rejection(adapter("etcd_raft", *ETCD, *WORKAROUNDS, "-fault", fault))
     assert judgement.findings[0].main.saved.options.pending_writes
+
+
+@pytest.mark.parametrize("is_pending", [True, False])
+def test_raft_rs_panics_if_a_sole_voter_campaigns_while_it_writes_entries(is_pending: bool) -> None:
+    """Leader 1 removes itself, and server 2 learns that together with a further entry."""
+    with scripted(adapter("raft_rs", *RAFT_RS), "12", judged=False, pending_writes=True) as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("change", "1", member="1", to="removed")
+        cluster.pass_on("1", "2")
+        cluster.ask("propose", "1", value="a")
+        for server in "21":
+            while cluster.pending[server]:
+                cluster.ask("complete", server)
+        cluster.pass_on("2", "1")
+        cluster.pass_on("1", "2")
+        assert (cluster.states["2"].configuration.voters, cluster.states["2"].last) == ({"2"}, 3)
+        while cluster.pending["2"] and not is_pending:
+            cluster.ask("complete", "2")
+        with pytest.raises(Exception, match="left == right") if is_pending else nullcontext():
+            cluster.ask("timeout", "2")
