@@ -59,7 +59,10 @@ def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
 
 @pytest.mark.parametrize(
     ("code", "rule"),
-    [(" && r.termAt(index) == r.Term", "Leader Completeness"), ("r.next[id] = r.match[id] + 1", "Availability")],
+    [
+        (" && r.termAt(index) == r.Term", "Leader Completeness"),
+        ("r.next[id] = r.match[id] + 1", "Liveness Under Synchrony"),
+    ],
 )
 def test_the_oracle_confirms_what_a_kit_suspects(tmp_path: Path, code: str, rule: str) -> None:
     judgement = judge_adapter([built_without(tmp_path, "go", code)], only=["random"], effort=0.05, workers=1)

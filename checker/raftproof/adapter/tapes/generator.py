@@ -293,7 +293,7 @@ class TapePhase:
         yield Move(self._shuffle, 2)
         yield Move(self._repeat, 2)
         yield Move(self._replay, 1)
-        yield Move(self._split_brain, 1.5)
+        yield Move(self._split_brain, 4 if options.ticks else 1.5)
         yield Move(lambda: self._slow_down(Do.HEAR_LEADER), 1, "hears_leader" in can and not options.ticks)
         yield Move(lambda: self._slow_down(Do.STALL_MACHINES), 3, options.lagging_apply)
         yield Move(lambda: self._work(Do.APPLY), 2, options.lagging_apply, base_rate=0.7)
@@ -422,9 +422,13 @@ class TapePhase:
     def _split_brain(self) -> Iterator[TapeOperation]:
         """Let the other side of a partition elect a leader, and then let clients write and read on both sides."""
         rng = self._rng
+        yield TapeOperation(Do.CAMPAIGN, rng.below(self._servers), 0, 1)
+        yield from (self._settle(), *self._heartbeat()) if rng.chance(0.5) else ()
         yield from self._maybe_drop_all()
         yield self._separate(Selector.OLDEST_LEADER, 1 + rng.below(max(1, self._servers // 2)))
-        for _ in range(1 + rng.below(2)):
+        if self._setup.options.ticks:  # during a campaign, all clocks run at the same speed
+            yield TapeOperation(Do.TICK, 0, 1 + rng.below(4), self._byte())
+        for _ in range(1 if self._setup.options.ticks else 1 + rng.below(2)):
             yield TapeOperation(Do.CAMPAIGN, self._at(Selector.NON_LEADER), 1)
         yield TapeOperation(Do.PROPOSE, Selector.NEWEST_LEADER)
         yield self._settle()

@@ -374,8 +374,8 @@ class TapeInterpreter:
     def _recover(self, operation: TapeOperation) -> tuple[str, ...]:
         """End the tape. Leave as many servers of a set down as Raft allows, beginning at the operation's position.
 
-        With an odd last byte, those with the best logs go first. If the set has all servers, prefer a choice that makes an
-        election hard; only the kits lack this preference.
+        With an odd last byte, those with the best logs go first. If the set has all servers, prefer a choice that makes
+        an election hard; only the kits lack this preference.
         """
         cluster = self._cluster
         if operation.x == EVERYONE and (blocked := find_blocked_set(cluster)):

@@ -14,6 +14,7 @@ SHORT_RUNS = {
     **dict.fromkeys(("wait-for-pre-votes", "keep-campaigning", "replicate-in-time"), ("random", 0.005)),
     **dict.fromkeys(("serve-reads", "serve-early-reads", "serve-late-reads"), ("scripts", 0.2)),
     **dict.fromkeys(("vote-for-an-unknown-server", "follow-an-unknown-leader"), ("scripts", 0.05)),
+    "adopt-a-newer-term": ("random", 0.005),
     "apply-changes-before-campaigning": ("scripts", 0.05),
     **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate", "transfer-only-to-voters"), ("scripts", 0.2)),
 }

@@ -1,5 +1,6 @@
 """Arbitrary tapes for Hypothesis, and an adapter in Python that answers the request "play"."""
 
+import os
 import sys
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
@@ -93,7 +94,7 @@ class DyingServer(ReferenceServer):
         hoard = []
         while sys.argv[1] != "exits":
             hoard.append(b"x" * 2**20 if sys.argv[1] == "leaks" else hoard.clear())
-        raise SystemExit(7)
+        os._exit(7)
 
 
 if __name__ == "__main__":

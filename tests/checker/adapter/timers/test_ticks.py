@@ -167,7 +167,8 @@ class ReadsByLease(ReferenceServer):
 @pytest.mark.thorough
 def test_the_documented_lease_is_accepted() -> None:
     judgement = with_ticks(adapter_of(ReadsByLease), 30_000)
-    assert not judgement.findings, str(judgement)
+    # Without quorum checks, only the lease keeps a deposed leader from answering.
+    assert {finding.rule for finding in judgement.findings} <= {"step-down-without-a-quorum"}, str(judgement)
 
 
 @pytest.mark.thorough
