@@ -48,7 +48,8 @@ def test_the_default_suite_finds_the_stale_read() -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize(("library", "options"), [("etcd_raft", ("-drop-repeated-reads",)), ("etcd_raft_v37", ())])
 def test_the_default_suite_accepts_the_workarounds(library: str, options: tuple[str, ...]) -> None:
-    judgement = judge_adapter(adapter(library, *DEFAULTS, "-refuse-demotions", *options), allow=KNOWN_NEGLECTS[library])
+    command = adapter(library, *DEFAULTS, "-refuse-demotions", "-pre-vote", *options)
+    judgement = judge_adapter(command, allow=KNOWN_NEGLECTS[library])
     assert judgement.is_accepted, str(judgement)
 
 
@@ -132,6 +133,32 @@ def test_a_lease_outlasts_the_next_election_without_clock_drift(library: str) ->
 
     with closing(AdapterProcess(adapter(library, *DEFAULTS, "-lease-reads"))) as process:
         discover(is_read_stale, of=20)  # the seed draws the election timeouts
+
+
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+@pytest.mark.parametrize("pre_vote", [False, True])
+def test_two_candidates_race_with_their_terms(library: str, pre_vote: bool) -> None:
+    """Server 1 misses two changes. It then ignores the older terms of server 4, and never writes to that server."""
+    with closing(AdapterProcess(adapter(library, *DEFAULTS))) as process:
+        setup = ClusterSetup(spares=("4",), options=ClusterOptions(ticks=True, pre_vote=pre_vote))
+        cluster = AdapterCluster(process, setup, "nothing")
+        leader = tick_until_elected(cluster, "23")
+        learner = "23".replace(leader, "")
+        for member, to in (("4", "voter"), (learner, "learner")):
+            cluster.execute_at("change", leader, member=member, to=to)
+            let_time_pass(cluster, "234", ticks=100)
+        cluster.execute_at("crash", leader)
+        let_time_pass(cluster, f"1{learner}4", ticks=1_000)
+        assert cluster.states["4"].configuration.voters == {"1", leader, "4"}
+        assert bool(cluster.running_leaders()) == pre_vote
+
+
+def let_time_pass(cluster: AdapterCluster, group: str, ticks: int) -> None:
+    for _ in range(ticks):
+        for server in cluster.servers:
+            cluster.execute_at("tick", server)
+            complete(deliver_until_quiet(cluster, group))
+        cluster.messages.set_all_aside()
 
 
 def tick_until_elected(cluster: AdapterCluster, group: str) -> str:
