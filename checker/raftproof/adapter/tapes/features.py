@@ -107,7 +107,9 @@ class RunFeatures:
             beliefs = ((status_in(agreed, each), view.members == agreed) for each, view in self._servers.items())
             yield number_of(MEMBERSHIPS, tuple(sorted(set(beliefs))))
         if state.last != before.last and (blocked := find_blocked_set(cluster)):
-            statuses = sorted(status_in(self._servers[each].latest, each) for each in blocked)
+            statuses = sorted(
+                (status_in(self._servers[each].latest, each), each in cluster.setup.spares) for each in blocked
+            )
             yield number_of(RELATIONS, (*statuses, len(blocked) == len(cluster.servers)))
         if state != before or executed.event.do == "compact" or guards or is_refusal(message):
             for other in (other for other in cluster.running if other != server):

@@ -184,7 +184,7 @@ class TapeGenerator:
         everyone = list(range(len(setup.servers)))
         if setup.options.ticks and rng.chance(0.4):  # servers time out only while the faults last
             yield TapeOperation(Do.TICK, 0, rng.below(MAX_LAST_TICKS))
-        for kind, chance in ((Do.COMPACT, 0.3), (Do.CRASH, 0.3), (Do.TIMEOUT, 0.1)):
+        for kind, chance in ((Do.COMPACT, 0.3), (Do.CRASH, 0.45), (Do.TIMEOUT, 0.1)):
             if rng.chance(chance):
                 servers = rng.one_of(([Selector.NEWEST_LEADER.value], [rng.one_of(everyone)], everyone))
                 yield from (TapeOperation(kind, server) for server in servers)
