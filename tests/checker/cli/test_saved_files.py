@@ -39,7 +39,9 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
     main([*check.split(), "--property=election-safety", f"--save={folder}", f"--json={folder / 'report'}"])
     (folder / "trace").write_bytes(gzip.compress(b'{"format": "raftproof/trace/1", "servers": ["a"]}\n{}\n'))
     (folder / "etcd").write_text('{"tag":"trace","event":{"name":"InitState","nid":"1"}}\n' * 2)
+    (folder / "corpus").write_text('{"format": "raftproof/corpus/1"}')
     return {
+        FileKind.CORPUS: folder / "corpus",
         FileKind.COUNTEREXAMPLE: next(folder.glob("*safety.json")),
         FileKind.ITF: next(folder.glob("*.itf.json")),
         FileKind.REPORT: folder / "report",

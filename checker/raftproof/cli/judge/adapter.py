@@ -43,7 +43,7 @@ RULES = SUITE.option(
 )
 EFFORT = SUITE.option(
     "FACTOR",
-    "Multiply the amount of testing by FACTOR, such as 0.1 or 10. The amount is measured in steps, not in seconds.",
+    "Multiply the amount of testing by FACTOR, such as 0.1 or 10. It counts steps, not time.",
 )
 ONLY = SUITE.option(
     "METHOD",
@@ -67,9 +67,7 @@ WRITE_BASELINE = JUDGING.option(
     "--write-baseline",
 )
 SAVE = o.OUTPUT.option(
-    "DIR",
-    "Save an HTML report in this folder, along with a file to replay each finding. The folder also keeps the rare "
-    "states that the random runs have reached, and the next run with the same folder continues from them.",
+    "DIR", "Save an HTML report here, a file to replay each finding, and a corpus from which the next run continues."
 )
 COVERAGE = o.OUTPUT.option(
     "PACKAGE",
