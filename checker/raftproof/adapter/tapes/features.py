@@ -6,7 +6,7 @@ Most bugs are a missing case in one server, or involve two servers that wait for
 0. an input, the state in which it found its server, and the effects that it had;
 1. an input, and what its server did not know yet, such as a newer term or a newer configuration;
 2. how the states of two servers relate;
-3. what all servers believe about the membership;
+3. all members together: what they believe about the membership, and how much their logs differ;
 4. a false guard or a neglected duty, and the states around it, because a deviation is often just short of a violation.
 
 The kits for Go and Rust use the first four families. They play thirty times as many tapes, so they can afford to
@@ -102,6 +102,12 @@ class RunFeatures:
             yield number_of(INPUTS, (input, before.role == "leader", was.local))
             yield number_of(IGNORANCE, (input, before.role, was.ignorance))
         guards = [deviation.guard for deviation in executed.deviations if not deviation.is_neglect]
+        if (
+            state.match and state.match != before.match
+        ):  # the more the followers differ, the harder a quorum is to count
+            yield number_of(
+                MEMBERSHIPS, (len(state.match), len(set(state.match.values())), state.commit > before.commit)
+            )
         if now.members != was.members:
             agreed = cluster.configurations(cluster.committed_log)[-1]
             beliefs = ((status_in(agreed, each), view.members == agreed) for each, view in self._servers.items())

@@ -30,7 +30,7 @@ from raftproof.engine.simulation.scheduler import Rng
 
 CLUSTER_SIZES: Mapping[tuple[int, int], float] = {
     (3, 0): 12, (3, 1): 10, (2, 1): 4, (1, 2): 2.5, (3, 2): 2.5, (5, 0): 2.5, (4, 0): 1.2, (4, 1): 1.2,
-    (7, 0): 1.2, (2, 0): 0.4, (1, 0): 0.2,
+    (7, 0): 2, (2, 0): 0.4, (1, 0): 0.2,
 }  # fmt: skip
 """The relative frequencies of members and spares. Most bugs show with three servers, where each step does the most."""
 
@@ -184,10 +184,13 @@ class TapeGenerator:
         everyone = list(range(len(setup.servers)))
         if setup.options.ticks and rng.chance(0.4):  # servers time out only while the faults last
             yield TapeOperation(Do.TICK, 0, rng.below(MAX_LAST_TICKS))
-        for kind, chance in ((Do.COMPACT, 0.3), (Do.CRASH, 0.45), (Do.TIMEOUT, 0.1)):
+        leader, one = [Selector.NEWEST_LEADER.value], [rng.one_of(everyone)]
+        followers = [Selector.NON_LEADER + position for position in everyone]
+        if rng.chance(0.45):
+            yield from (TapeOperation(Do.COMPACT, server) for server in rng.one_of((leader, followers, followers, one)))
+        for kind, chance in ((Do.CRASH, 0.4), (Do.TIMEOUT, 0.1)):
             if rng.chance(chance):
-                servers = rng.one_of(([Selector.NEWEST_LEADER.value], [rng.one_of(everyone)], everyone))
-                yield from (TapeOperation(kind, server) for server in servers)
+                yield from (TapeOperation(kind, server) for server in rng.one_of((leader, one, everyone)))
 
     def _respect_leases(self, operations: list[TapeOperation]) -> list[TapeOperation]:
         """Remove the reads after a pause, which breaks the bound on clock drift that a correct lease may rely on."""

@@ -11,6 +11,7 @@ from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.suite import rounds
 from raftproof.adapter.tapes import corpus as corpus_module
 from raftproof.adapter.tapes.corpus import CORPUS_NAME, Corpus, read_corpus, to_saved
+from raftproof.adapter.tapes.features import FAMILIES
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.adapter.tapes.operations import OperationKind as Do
 from raftproof.adapter.tapes.operations import Tape, TapeOperation
@@ -33,9 +34,9 @@ def test_a_tape_is_cut_at_the_event_that_reached_its_feature() -> None:
 
 def test_a_rare_feature_is_continued_most_often() -> None:
     corpus, rng = Corpus(), Rng(1)
-    corpus.add(TAPE, [(4, 2, 1)])
+    corpus.add(TAPE, [(0, 2, 1)])
     for _ in range(500):
-        corpus.add(TAPE, [(8, 0, 1), (12, 1, 1)])
+        corpus.add(TAPE, [(FAMILIES, 0, 1), (2 * FAMILIES, 1, 1)])
     assert Counter(corpus.draw(rng) for _ in range(100))[TAPE] > 90
 
 
