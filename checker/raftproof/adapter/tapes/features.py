@@ -81,14 +81,16 @@ class RunFeatures:
 
     def of_event(self, executed: Executed) -> list[int]:
         """Return the features of the cluster's last event. This must be called after each event."""
-        return list(self._features_of(executed)) if executed.steps and self._cluster.violation is None else []
+        if not executed.steps or self._cluster.violation is not None:
+            return []
+        server = executed.event.server
+        was = self._servers[server]
+        self._servers[server] = self._abstract(server)
+        return [*self._of_input(executed, was), *self._of_members(executed, was), *self._of_pairs(executed, was)]
 
-    def _features_of(self, executed: Executed) -> Iterator[int]:
+    def _of_input(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
         cluster = self._cluster
         server, message, before = executed.event.server, executed.message, executed.before
-        state = cluster.states[server]
-        was, now = self._servers[server], self._abstract(server)
-        self._servers[server] = now
         input: Hashable = executed.event.do
         if message is not None:
             is_positive = getattr(message, "success", False) or getattr(message, "granted", False)
@@ -98,27 +100,33 @@ class RunFeatures:
             position = index < cluster.snapshots[server], compare(index, before.commit), compare(index, before.last)
             is_truncated = any(step.log and step.log.keep < before.last for step in executed.steps)
             yield number_of(INPUTS, (input, position, is_truncated))
-        if state != before or any(step.sends or step.answers for step in executed.steps):
+        if cluster.states[server] != before or any(step.sends or step.answers for step in executed.steps):
             yield number_of(INPUTS, (input, before.role == "leader", was.local))
             yield number_of(IGNORANCE, (input, before.role, was.ignorance))
-        guards = [deviation.guard for deviation in executed.deviations if not deviation.is_neglect]
-        if (
-            state.match and state.match != before.match
-        ):  # the more the followers differ, the harder a quorum is to count
-            yield number_of(
-                MEMBERSHIPS, (len(state.match), len(set(state.match.values())), state.commit > before.commit)
-            )
-        if now.members != was.members:
+
+    def _of_members(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
+        cluster, views = self._cluster, self._servers
+        server, before = executed.event.server, executed.before
+        state = cluster.states[server]
+        if state.match and state.match != before.match:
+            # The more the followers differ, the harder a quorum is to count.
+            distinct_logs = len(set(state.match.values()))
+            yield number_of(MEMBERSHIPS, (len(state.match), distinct_logs, state.commit > before.commit))
+        if views[server].members != was.members:
             agreed = cluster.configurations(cluster.committed_log)[-1]
-            beliefs = ((status_in(agreed, each), view.members == agreed) for each, view in self._servers.items())
-            yield number_of(MEMBERSHIPS, tuple(sorted(set(beliefs))))
+            beliefs = {(status_in(agreed, name), view.members == agreed) for name, view in views.items()}
+            yield number_of(MEMBERSHIPS, tuple(sorted(beliefs)))
         if state.last != before.last and (blocked := find_blocked_set(cluster)):
-            statuses = sorted(
-                (status_in(self._servers[each].latest, each), each in cluster.setup.spares) for each in blocked
-            )
+            statuses = sorted((status_in(views[name].latest, name), name in cluster.setup.spares) for name in blocked)
             yield number_of(RELATIONS, (*statuses, len(blocked) == len(cluster.servers)))
-        if state != before or executed.event.do == "compact" or guards or is_refusal(message):
-            for other in (other for other in cluster.running if other != server):
+
+    def _of_pairs(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
+        """Yield the relations of the event's server to the others, and its deviations in these relations."""
+        server = executed.event.server
+        guards = [deviation.guard for deviation in executed.deviations if not deviation.is_neglect]
+        has_changed = self._cluster.states[server] != executed.before or executed.event.do == "compact"
+        if has_changed or guards or is_refusal(executed.message):
+            for other in (other for other in self._cluster.running if other != server):
                 for relation in (*self._relations(server, other), *self._relations(other, server)):
                     yield number_of(RELATIONS, relation)
                     yield from (number_of(DEVIATIONS, (guard, relation)) for guard in guards)
