@@ -38,6 +38,11 @@ def test_a_script_rejects_a_deep_bug() -> None:
     assert_rejected(name, by_scripts(mutant(name), 4, fail_fast=True))
 
 
+def test_a_script_rejects_a_learner_that_blocks_all_elections() -> None:
+    name = "learner-never-campaigns"
+    assert_rejected(name, by_scripts(mutant(name), 3, effort=0.001, fail_fast=True))
+
+
 @pytest.mark.parametrize("name", ["forget-log", "never-persist-vote"])
 def test_a_few_random_runs_reject_a_shallow_bug(name: str) -> None:
     assert_rejected(name, discover(lambda seed: sampled(mutant(name), 5_000, seed=seed, fail_fast=True), is_rejected))

@@ -1,12 +1,4 @@
-"""The 2015 bug in single-server membership changes, as a script for any adapter that can remove a server.
-
-Two configurations that differ in one server have overlapping majorities. But two leaders can each make one change to
-the same configuration, and then their majorities need not overlap. So a leader must commit an entry of its own term
-before it makes a change (Ongaro, "bug in single-server membership changes", raft-dev, 10 July 2015).
-
-A correct library refuses the second change, or uses neither change before it is committed. Then the last election
-fails.
-"""
+"""Scripts for membership changes."""
 
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
@@ -15,7 +7,15 @@ SERVERS = "1234"
 
 
 def competing_changes(cluster: ScriptedCluster) -> None:
-    """Let two leaders each remove another server, and each use the majority of its own configuration."""
+    """Let two leaders each remove another server, and each use the majority of its own configuration.
+
+    Two configurations that differ in one server have overlapping majorities. But two leaders can each make one change
+    to the same configuration, and then their majorities need not overlap. So a leader must commit an entry of its own
+    term before it makes a change (Ongaro, "bug in single-server membership changes", raft-dev, 10 July 2015).
+
+    A correct library refuses the second change, or uses neither change before it is committed. Then the last election
+    fails.
+    """
     cluster.elect("1", SERVERS)
     cluster.replicate("1", SERVERS, "a")
     entries = len(cluster.logs["1"])
@@ -36,3 +36,21 @@ def competing_changes(cluster: ScriptedCluster) -> None:
     if cluster.campaign("1", "13"):
         cluster.replicate("1", "13", "c")
     cluster.note("(c) 1 campaigns with 3 alone: a majority, if the removal of 4 counts")
+
+
+def lost_promotion(cluster: ScriptedCluster) -> None:
+    """Leave a learner with the best log, while the only other server that could win already counts it as a voter.
+
+    Without server 2, the learner refuses its vote to server 1, and server 1 refuses its vote to server 3.
+    """
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    cluster.ask("change", "1", member="4", to="learner")
+    cluster.replicate("1", "1234")
+    cluster.ask("change", "1", member="4", to="voter")
+    cluster.waiting.clear()
+    cluster.note("(a) 1 leads, and appends the promotion of the learner 4, which reaches nobody")
+
+    if cluster.campaign("2", "23"):
+        cluster.replicate("2", "24")
+    cluster.note("(b) 2 leads, and its entries reach only 4")

@@ -14,7 +14,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.findings.reproductions import Reproduction, shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
-from raftproof.adapter.recovery import live_sets, recover
+from raftproof.adapter.recovery import find_blocked_set, live_sets, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.collecting import RunCollector
@@ -139,6 +139,7 @@ class BatchRunner:
         runs = self._runs
         hits: Counter[int] = Counter()
         starts: dict[int, Schedule] = {}
+        blocked = []
         for schedule in schedules:
             cluster = AdapterCluster(self._adapter, schedule.setup)
             features = RunFeatures(cluster)
@@ -148,8 +149,10 @@ class BatchRunner:
                         hits[feature] += feature % FAMILIES == RELATIONS
                         starts.setdefault(feature, Schedule(schedule.setup, tuple(cluster.events)))
             runs.add_run(FinishedRun(cluster))
+            if cluster.violation is None and find_blocked_set(cluster):
+                blocked.append(schedule)
         budget = self.result.cost + self._batch.requests
-        rarest = dict.fromkeys(starts[feature] for feature, _ in reversed((+hits).most_common()))
+        rarest = dict.fromkeys([*blocked[:1], *(starts[feature] for feature, _ in reversed((+hits).most_common()))])
         for start in takewhile(lambda _: runs.may_go_on(budget), cycle(rarest)):
             self._recover_from(start)
 
@@ -162,7 +165,7 @@ class BatchRunner:
             for leader in cluster.running_leaders() if rng.chance(0.5) else ():
                 cluster.execute_at("crash", leader)
             candidates = list(live_sets(cluster)) or [frozenset(cluster.servers)]
-            live = min((rng.one_of(candidates) for _ in range(2)), key=len)
+            live = find_blocked_set(cluster) or min((rng.one_of(candidates) for _ in range(2)), key=len)
             standstill = recover(cluster, sorted(set(cluster.servers) - live), runs.patience, tests_leader=False)
         self.result.recoveries += 1
         runs.confirm_and_add(FinishedRun(cluster, standstill))

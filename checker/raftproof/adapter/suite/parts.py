@@ -34,6 +34,7 @@ class Script(NamedTuple):
 SCRIPTS: Mapping[str, Script] = {
     "figure-8": Script(len(figure_8.SERVERS), figure_8.figure_8),
     "competing-changes": Script(len(membership.SERVERS), membership.competing_changes, ("change",)),
+    "lost-promotion": Script(3, membership.lost_promotion, ("change", "learners"), spares=1),
     "forgotten-term": Script(3, pending_writes.forgotten_term, ("pending_writes",)),
     "sole-voter": Script(1, pending_writes.sole_voter, ("pending_writes", "change", "learners"), spares=1),
     "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
