@@ -158,6 +158,10 @@ func (w *world[M]) recordFeatures(server int, do string, message *letter, before
 	if n.local != local {
 		w.sight(3, w.beliefs())
 	}
+	// Only the other rules of Raft keep such a server from making decisions of its own.
+	if n.inUse.canBypass(w.agreed) {
+		w.sight(3, mix(role, int(n.ignorance), n.inUse.statusOf(server), w.agreed.statusOf(server)))
+	}
 	for other, theirs := range w.nodes {
 		if other != server && theirs.isUp {
 			w.sight(2, w.relation(server, other))

@@ -33,6 +33,16 @@ func (m membership) isQuorum(servers set) bool {
 	return isMajority(m.voters) && (m.outgoing == 0 || isMajority(m.outgoing))
 }
 
+// canBypass reports whether a quorum of this configuration can be disjoint from a quorum of another one.
+func (m membership) canBypass(other membership) bool {
+	for side := m.allVoters(); side != 0 && m != other; side = (side - 1) & m.allVoters() {
+		if m.isQuorum(side) && other.isQuorum(^side) {
+			return true
+		}
+	}
+	return false
+}
+
 // A node is a server of a tape. The state and the log of its member are those after its last event.
 type node[M any] struct {
 	*member[M]

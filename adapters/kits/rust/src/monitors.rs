@@ -203,6 +203,10 @@ impl Monitors {
         if now.0 != local {
             self.sight(3, self.beliefs(seen));
         }
+        // Only the other rules of Raft keep such a server from making decisions of its own.
+        if has_changed && seen[server].in_use.can_bypass(self.agreed) {
+            self.sight(3, mix(&[role, now.1, status_of(server, seen[server].in_use), status_of(server, self.agreed)]));
+        }
         if has_changed || now.0 != local {
             for other in (0..seen.len()).filter(|&other| other != server && seen[other].is_up) {
                 self.sight(2, self.relation(server, other, seen));

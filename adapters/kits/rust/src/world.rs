@@ -66,6 +66,11 @@ impl Sets {
         let is_majority = |of: Set| 2 * (servers & of).count_ones() > of.count_ones();
         is_majority(self.voters) && (self.outgoing == 0 || is_majority(self.outgoing))
     }
+
+    /// Return whether a quorum of this configuration can be disjoint from a quorum of another one.
+    pub fn can_bypass(self, other: Sets) -> bool {
+        self != other && (0..=self.all_voters()).any(|side| self.is_quorum(side) && other.is_quorum(!side))
+    }
 }
 
 /// What a server has reported after its last event.
