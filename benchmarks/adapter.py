@@ -1,59 +1,64 @@
-"""Measure how many requests the judge sends to an adapter per CPU-second.
+"""Measure the steps per CPU second of `judge adapter`, including the time of the adapter and the library.
 
-The judge drives the C template with its scripts and random runs, using one worker. The adapter's own time does not
-count. During recoveries and shrinking, the judge checks only the properties. The second row shows the cost of comparing
-those steps with the specification too.
+The whole suite runs with one worker. A step is a request, or an event of a tape that the adapter plays by itself.
+With --against, another checkout of raftproof takes turns with this one, each with its own kit and adapter.
 
-    python -m benchmarks.adapter [--rounds 3]
+    python -m benchmarks.adapter etcd_raft [--effort 0.3] [--against ../older] [-- ADAPTER OPTIONS]
 """
 
 import argparse
-import json
+import os
+import shlex
 import subprocess
 import sys
-from statistics import median
+from pathlib import Path
 
-from adapters.catalogue import build
+ROOT = Path(__file__).parent.parent
 
 COUNTING = """
-import json, sys, time
+import os, sys
 from raftproof.adapter import judge_adapter
 from raftproof.adapter.process import AdapterProcess
-requests = 0
+steps = 0
 ask = AdapterProcess.ask
 def counting(self, request):
-    global requests
-    requests += 1
-    return ask(self, request)
+    global steps
+    response = ask(self, request)
+    steps += sum(tape["steps"] for tape in response["played"]) if request["do"] == "play" else 1
+    return response
 AdapterProcess.ask = counting
-started = time.process_time()
-verdict = judge_adapter(sys.argv[1:], only=["scripts", "random"], effort=0.1, workers=1).verdict
-print(json.dumps([verdict, requests / (time.process_time() - started)]))
-"""
-
-EXPLAINS_ALL = """
-from raftproof.adapter import cluster
-cluster.SafetyValidator = cluster.TraceValidator
+judge_adapter(sys.argv[2:], effort=float(sys.argv[1]), workers=1)
+print(steps, sum(os.times()[:4]))
 """
 
 
-def rate(prelude: str, adapter: list[str]) -> float:
-    """Return the requests per CPU-second, measured in a new process that first runs `prelude`."""
-    done = subprocess.run([sys.executable, "-c", prelude + COUNTING, *adapter], stdout=subprocess.PIPE, check=True)
-    verdict, requests_per_second = json.loads(done.stdout)
-    assert verdict == "accept", verdict
-    return float(requests_per_second)
+def run_python(checkout: Path, *arguments: str) -> str:
+    """Run Python with the packages of a checkout, and return its output."""
+    path = os.pathsep.join(str(checkout.resolve() / folder) for folder in ("", "checker", "impl", "spec"))
+    environment = os.environ | {"PYTHONPATH": path}
+    return subprocess.check_output([sys.executable, *arguments], cwd=checkout, env=environment, text=True)
+
+
+def measure(checkout: Path, library: str, effort: float, adapter_options: list[str]) -> float:
+    """Print and return the steps per CPU second."""
+    options = ["--", *adapter_options] if adapter_options else []
+    adapter = shlex.split(run_python(checkout, "-m", "adapters", library, "--build", *options))
+    steps, seconds = map(float, run_python(checkout, "-c", COUNTING, str(effort), *adapter).split())
+    print(f"{checkout}: {steps:,.0f} steps in {seconds:.0f} CPU seconds, {steps / seconds:,.0f} per second", flush=True)
+    return steps / seconds
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=3, help="the judges take turns; the medians are printed")
-    options = parser.parse_args()
-    adapter = build("templates/c")
-    preludes = {"default": "", "all steps explained": EXPLAINS_ALL}
-    rounds = [{name: rate(prelude, adapter) for name, prelude in preludes.items()} for _ in range(options.rounds)]
-    for name in preludes:
-        print(f"{name:20} {median(rates[name] for rates in rounds):7,.0f} requests per CPU-second")
+    parser.add_argument("library", help="a directory in adapters/")
+    parser.add_argument("adapter_options", nargs="*", help="replace the options in its adapter.toml")
+    parser.add_argument("--effort", type=float, default=1.0)
+    parser.add_argument("--against", type=Path, metavar="CHECKOUT")
+    options = parser.parse_intermixed_args()
+    ours = measure(ROOT, options.library, options.effort, options.adapter_options)
+    if options.against:
+        theirs = measure(options.against, options.library, options.effort, options.adapter_options)
+        print(f"ratio: {ours / theirs:.1f}")
 
 
 if __name__ == "__main__":

@@ -16,8 +16,8 @@ from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.parts import TapePart
 from raftproof.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.adapter.tapes.corpus import Corpus
-from raftproof.adapter.tapes.features import DEVIATIONS, FAMILIES, RELATIONS, Sighting, play_with_features
-from raftproof.adapter.tapes.kits import CRASH, HANG, KitPlayer
+from raftproof.adapter.tapes.features import DEVIATIONS, RELATIONS, Sighting, play_with_features
+from raftproof.adapter.tapes.kits import CRASH, HANG, KitPlayer, PlayedTape
 from raftproof.adapter.tapes.operations import Tape
 from raftproof.adapter.tapes.suspicions import TapeReducer, suspect_of
 from raftproof.oracle.errors import NoResponseError
@@ -60,6 +60,9 @@ class TapeSearch:
         self._corpus = self._earlier_corpus.copy()
         self._kit = KitPlayer(runs.adapter, self._count_played) if "play" in part.capabilities.can else None
         self._suspects = set(runs.batch.knowledge.suspects)
+        self._waiting: list[tuple[Tape, str]] = []
+        """The suspicious tapes that have not been followed up yet."""
+        self._raised = {suspect.suspicion for suspect in self._suspects}
         self._dismissals: Counter[str] = Counter()
         self._judging_cost = 0.0
         self._suspicion_cost = 0.0
@@ -109,9 +112,9 @@ class TapeSearch:
         tape, since = self._write()
         _, sightings = self._judge(tape)
         corpus.add(tape, sightings, since)
-        relations = [sighting for sighting in sightings if sighting[0] % FAMILIES == RELATIONS and sighting[1] >= since]
+        relations = [sighting for sighting in sightings if sighting.family == RELATIONS and sighting.position >= since]
         if relations and self._runs.may_go_on(math.inf):
-            feature, position, events = min(relations, key=lambda sighting: corpus.hits[sighting[0]])
+            feature, position, events = min(relations, key=lambda sighting: corpus.hits[sighting.feature])
             if self._runs.rng.chance(RARE_HITS / (RARE_HITS + corpus.hits[feature])):
                 self._judge(self._generator.with_recovery(tape.prefix(position, events)))
 
@@ -119,24 +122,23 @@ class TapeSearch:
         result = self._result
         affordable = (self._runs.batch.requests - result.cost) * PLAYED_STEPS_PER_REQUEST / USUAL_TAPE_STEPS
         written = [self._write() for _ in range(max(1, min(TAPES_PER_REQUEST, int(affordable))))]
-        suspicious = []
-        for (tape, since), played in zip(written, kit.play([tape for tape, _ in written]), strict=False):
-            result.played_tapes += 1
-            if played.suspicion:
-                suspicious.append((tape, played.suspicion))
-            else:
+        for (tape, since), played in zip(written, self._play(kit, [tape for tape, _ in written]), strict=False):
+            if not played.suspicion:
                 self._corpus.add(tape, played.features, since)
-        for tape, suspicion in sorted(suspicious, key=lambda each: (each[1] == HANG, each[0].length)):
-            cost = result.cost
-            result.suspicions["raised"] += 1
-            self._follow_up(kit, tape, suspicion)
-            self._suspicion_cost += result.cost - cost
+        self._follow_up_all(kit)
         while self._judging_cost <= JUDGED_SHARE * result.cost and self._may_judge():
             cost = result.cost
             tape = self._choose_for_oracle(kit) or self._write()[0]
             _, sightings = self._judge(tape)
-            self._corpus.add(tape, (sighting for sighting in sightings if sighting[0] % FAMILIES == DEVIATIONS))
+            self._corpus.add(tape, (sighting for sighting in sightings if sighting.family == DEVIATIONS))
             self._judging_cost += result.cost - cost
+            self._follow_up_all(kit)
+
+    def _play(self, kit: KitPlayer, tapes: list[Tape]) -> list[PlayedTape]:
+        results = kit.play(tapes)
+        self._result.played_tapes += len(results)
+        self._waiting += [(tape, each.suspicion) for tape, each in zip(tapes, results, strict=False) if each.suspicion]
+        return results
 
     def _may_judge(self) -> bool:
         return bool(self._generator.sizes) and self._runs.may_go_on(math.inf)
@@ -150,12 +152,23 @@ class TapeSearch:
         tapes = [self._generator.with_recovery(corpus.tapes[feature]) for feature in features]
         remaining = set(unjudged)
         gains = [
-            ({feature, *remaining.intersection(sighting[0] for sighting in played.features)}, played.steps, tape)
-            for feature, tape, played in zip(features, tapes, kit.play(tapes), strict=False)
+            ({feature, *remaining.intersection(sighting.feature for sighting in played.features)}, played.steps, tape)
+            for feature, tape, played in zip(features, tapes, self._play(kit, tapes), strict=False)
         ]
         reached, _, best = max(gains, key=lambda gain: len(gain[0]) / (1 + gain[1]))
         corpus.judged |= reached
         return best
+
+    def _follow_up_all(self, kit: KitPlayer) -> None:
+        """Follow up the short tapes first. A hang ends the batch, so it comes last."""
+        while self._waiting:
+            tape, suspicion = min(self._waiting, key=lambda each: (each[1] == HANG, each[0].length))
+            self._waiting.remove((tape, suspicion))
+            self._raised.add(suspicion)
+            self._result.suspicions["raised"] += 1
+            cost = self._result.cost
+            self._follow_up(kit, tape, suspicion)
+            self._suspicion_cost += self._result.cost - cost
 
     def _follow_up(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
         """Decide whether a suspicious tape is worth the oracle's time, and if so, reduce it and have it judged."""
@@ -174,9 +187,10 @@ class TapeSearch:
 
     def _reduce_and_confirm(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
         reducer = TapeReducer(kit, tape, suspicion)
-        if suspect_of(reducer.reduce_ingredients(), suspicion) in self._suspects:
-            return
-        reduced = reducer.reduce_fully()
+        reduced = reducer.reduce_ingredients()
+        if suspect_of(reduced, suspicion) not in self._suspects:
+            reduced = reducer.reduce_fully()
+        self._waiting += [(other, text) for text, other in reducer.by_products.items() if text not in self._raised]
         if suspect_of(reduced, suspicion) in self._suspects:
             return
         # The reduction may have turned a stall into a recovery that is only slow.

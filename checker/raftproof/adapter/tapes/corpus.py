@@ -10,8 +10,7 @@ import msgspec
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
-from raftproof.adapter.tapes.features import FAMILIES, INPUTS, Sighting
-from raftproof.adapter.tapes.kits import Count
+from raftproof.adapter.tapes.features import FAMILIES, INPUTS, Count, Sighting
 from raftproof.adapter.tapes.operations import OPERATION_BYTES, Tape
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError

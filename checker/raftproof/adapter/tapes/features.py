@@ -15,8 +15,10 @@ combine in one feature what is split into several here.
 
 from collections.abc import Hashable, Iterator
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Annotated, Any, NamedTuple
 from zlib import crc32
+
+import msgspec
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
 from raftproof.adapter.recovery import find_blocked_set, last_position
@@ -27,8 +29,19 @@ from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, Install
 FAMILIES = 5
 INPUTS, IGNORANCE, RELATIONS, MEMBERSHIPS, DEVIATIONS = range(FAMILIES)
 
-Sighting = tuple[int, int, int]
-"""A feature, the position of the operation that first reached it, and the events of that operation until then."""
+Count = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
+
+
+class Sighting(NamedTuple):
+    """A feature, the position of the operation that first reached it, and the events of that operation until then."""
+
+    feature: Count
+    position: Count
+    events: Count
+
+    @property
+    def family(self) -> int:
+        return self.feature % FAMILIES
 
 
 class AbstractServer(NamedTuple):
@@ -66,7 +79,8 @@ def play_with_features(cluster: AdapterCluster, tape: Tape, sightings: dict[int,
 
     def record(executed: Executed) -> None:
         for feature in features.of_event(executed):
-            sightings.setdefault(feature, (feature, interpreter.position, interpreter.events))
+            if feature not in sightings:
+                sightings[feature] = Sighting(feature, interpreter.position, interpreter.events)
 
     interpreter = TapeInterpreter(cluster, record)
     return interpreter.play(tape)

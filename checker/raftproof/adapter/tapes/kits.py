@@ -5,18 +5,17 @@ becomes a finding only if the oracle confirms it.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Annotated, Any
+from typing import Any
 
 import msgspec
 from msgspec.structs import force_setattr
 
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterEvent, StoppedError, shown
 from raftproof.adapter.replay import Schedule
+from raftproof.adapter.tapes.features import Count, Sighting
 from raftproof.adapter.tapes.operations import Tape
 from raftproof.findings.symptoms import without_values
 from raftproof.oracle.errors import NoResponseError
-
-Count = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
 
 CRASH = "the adapter ends"
 HANG = "the adapter does not respond"
@@ -36,7 +35,7 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     steps: Count
-    features: list[tuple[Count, Count, Count]] = []
+    features: list[Sighting] = []
     suspicion: str = ""
     events: tuple[ClusterEvent, ...] = ()
     recovery_start: Count | None = None

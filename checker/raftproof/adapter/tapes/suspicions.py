@@ -53,9 +53,14 @@ def suspect_of(tape: Tape, suspicion: str) -> Suspect:
 
 
 class TapeReducer:
-    """Removes modes, options and operations from a tape for as long as the kit raises the same suspicion."""
+    """Removes modes, options and operations from a tape for as long as the kit raises the same suspicion.
+
+    Attributes:
+        by_products: For each other suspicion that an attempt has raised, its last tape.
+    """
 
     def __init__(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
+        self.by_products: dict[str, Tape] = {}
         self._kit = kit
         self._best = tape
         self._suspicion = suspicion
@@ -93,6 +98,8 @@ class TapeReducer:
             raise LimitReachedError
         [played] = self._kit.play([tape])
         self._steps += 1 + played.steps
+        if played.suspicion not in ("", self._suspicion):
+            self.by_products[played.suspicion] = tape
         if played.suspicion == HANG:
             raise LimitReachedError
         if played.suspicion != self._suspicion:

@@ -14,6 +14,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import AdapterError, ClusterSetup, StoppedError
 from raftproof.adapter.reference import ReferenceServer
+from raftproof.adapter.suite.tape_search import JUDGING_CANDIDATES
 from raftproof.adapter.tapes.kits import CRASH, HANG, KitPlayer
 from raftproof.adapter.tapes.operations import OperationKind as Do
 from raftproof.adapter.tapes.operations import Tape, TapeOperation
@@ -50,6 +51,17 @@ def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
     assert "resembled false alarms" in judgement.headline
 
 
+def test_a_suspicion_is_followed_up_if_its_tape_was_played_to_choose_one_for_the_oracle() -> None:
+    class SuspiciousOfCandidates(PlayingAdapter):
+        def ask(self, request: Mapping[str, Any]) -> Any:
+            response = super().ask(request)
+            if len(request.get("tapes", ())) == JUDGING_CANDIDATES:
+                response["played"][0]["suspicion"] = "a hunch"
+            return response
+
+    assert sampled(SuspiciousOfCandidates(), 10).played.suspicions
+
+
 class TwoBugs(ReferenceServer):
     """Fails with the same words at every read, and at a transfer after a snapshot."""
 
@@ -77,6 +89,16 @@ def test_a_reduced_tape_has_only_the_ingredients_that_its_suspicion_needs() -> N
     reducer = TapeReducer(kit, tape, kit.play([tape])[0].suspicion)
     assert suspect_of(reducer.reduce_ingredients(), "").ingredients == {"READ"}
     assert list(reducer.reduce_fully().operations()) == [TapeOperation(Do.READ)]
+
+
+def test_another_suspicion_that_a_reduction_raises_is_kept() -> None:
+    def suspect(cluster: AdapterCluster) -> str:
+        return "with a crash" if cluster.crashed else "without a crash"
+
+    tape = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), TapeOperation(Do.CRASH, 2)])
+    reducer = TapeReducer(KitPlayer(PlayingAdapter(suspect=suspect)), tape, "with a crash")
+    reducer.reduce_ingredients()
+    assert reducer.by_products == {"without a crash": HARMLESS}
 
 
 class Fragile(PlayingAdapter):
