@@ -233,9 +233,9 @@ class LocalTasks(RemoteTasks):
         return self._pool.submit(pickle.dumps((source_digest, source_digest(), function, item)), in_new_process)
 
     def close(self) -> None:
-        if self._pool:
-            self._pool.close()
-            self._pool = None
+        pool, self._pool = self._pool, None  # a second Ctrl-C may interrupt the closing, which cannot be repeated
+        if pool:
+            pool.close()
 
 
 class WorkerPool:

@@ -55,6 +55,7 @@ def judge_adapter(
     allow: Collection[str] = (),
     coverage: Collection[str] = (),
     corpus: SavedCorpus | None = None,
+    checkpoint: Callable[[SavedCorpus], None] | None = None,
     fail_fast: bool = False,
     max_seconds: float | None = None,
     timeout: float = RESPONSE_TIMEOUT_S,
@@ -89,6 +90,8 @@ def judge_adapter(
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
         corpus: The `corpus` of an earlier judgement. The random runs then continue from the rare states that it has
             reached, and differ from that judgement's runs even with the same seed.
+        checkpoint: Called with the corpus so far after each round of random runs. If you save it, a long run that is
+            killed loses little.
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
         timeout: How long to wait for each response from the adapter, in seconds.
@@ -128,7 +131,7 @@ def judge_adapter(
             if explore is not None:
                 plan = replace(plan, single=single_exploration(explore, capabilities, setup.network, max_states))
             suite = AdapterSuite(adapter, capabilities, plan, progress)
-            suite.run(tasks)
+            suite.run(tasks, checkpoint)
         measured = code_coverage_of(suite, recording, adapter.name) if suite.results or coverage else None
     return replace(judgement_of(suite, adapter.name, time.monotonic() - started), code_coverage=measured)
 

@@ -59,8 +59,9 @@ class SampledPart(NamedTuple):
 class KitSearch(NamedTuple):
     """The tapes that the adapter has played by itself. Only its own monitors have watched these steps.
 
-    `suspicions` counts the tapes in which the monitors have noticed something. Of those, the oracle has `confirmed`
-    some as violations, and `dismissed` some. It has not judged the others, because they resembled a judged tape.
+    `suspicions` counts the tapes in which the monitors have noticed more than a slow recovery. Of those, the oracle has
+    `confirmed` some as violations, and `dismissed` some. It has not judged the others, because they resembled a judged
+    tape or did not repeat, or because the library was already rejected.
     """
 
     tapes: int = 0
@@ -169,12 +170,13 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         duty_counts=duty_counts,
         idle_duties=idle_duties(suite, duty_counts),
         baseline=plan.baseline,
+        # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )
     is_vacuous = plan.single is not None and any(each.ending == "vacuous" for each in judgement.explorations)
     return replace(
         judgement,
-        open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement))),
+        open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement, errors))),
         is_vacuous=is_vacuous,
         gaps=tuple(find_gaps(suite, judgement)),
     )
@@ -251,7 +253,7 @@ def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
     return KitSearch(
         tapes=sum(result.played_tapes for result in results),
         steps=sum(result.played_steps for result in results),
-        suspicions=suspicions["raised"],
+        suspicions=suspicions["raised"] - suspicions["only slow"],
         confirmed=suspicions["confirmed"],
         dismissed=suspicions["dismissed"],
     )
@@ -274,11 +276,12 @@ def idle_duties(suite: AdapterSuite, counts: DutyCounts) -> tuple[str, ...]:
     return tuple(name for name in applying if name not in due)
 
 
-def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Sequence[str]) -> Iterator[str]:
     """Yield the reasons why a clean run is inconclusive."""
     if suite.early_end:
         yield suite.early_end
-    yield from judgement.adapter_errors
+    yield from errors
+    yield from doubts_about_play(suite, judgement.played)
     for each in judgement.questions:
         if each.answer in ("no", "not_asked"):
             yield f'the adapter did not pass the self-check question "{each.question}"'
@@ -304,6 +307,12 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterato
         )
     elif not suite.early_end:
         yield from unrun_methods(suite)
+
+
+def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
+    yield from (doubt for result in suite.results for doubt in result.doubts.values())
+    if played.tapes and not played.steps:
+        yield f"the adapter played {counted(played.tapes, 'tape')} without a single step"
 
 
 def undecided_explorations(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:

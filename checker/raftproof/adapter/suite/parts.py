@@ -149,14 +149,16 @@ def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
             yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
 
 
-def probe_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float) -> list[ProbePart]:
-    """Return the probes in batches: a random sample for a small effort, and each several times for a large one."""
+def probe_parts(
+    capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float
+) -> Iterator[ProbePart]:
+    """Yield the probes in batches: a random sample for a small effort, and each several times for a large one."""
     probes = [probe for probe in probes_for(capabilities.can) if servers in (None, probe.members)]
     Random(setup.seed).shuffle(probes)
     share = max(effort, min(1, effort / EFFORT_FOR_ALL_PROBES))
-    chosen = list(islice(cycle(probes), round(share * len(probes))))
-    batches = (chosen[first : first + PROBES_PER_BATCH] for first in range(0, len(chosen), PROBES_PER_BATCH))
-    return [ProbePart(tuple(batch), setup, capabilities) for batch in batches]
+    chosen = islice(cycle(probes), round(share * len(probes)))
+    while batch := tuple(islice(chosen, PROBES_PER_BATCH)):
+        yield ProbePart(batch, setup, capabilities)
 
 
 def tape_parts(

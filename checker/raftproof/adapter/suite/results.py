@@ -19,7 +19,7 @@ from raftproof.judgement import Deviation
 PLAYED_STEPS_PER_REQUEST = 40
 """The budget counts this many steps in a kit as one request, because they take about as long."""
 
-SuspicionStage = Literal["raised", "confirmed", "dismissed", "like dismissed"]
+SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "like dismissed"]
 
 
 class Knowledge(NamedTuple):
@@ -57,6 +57,7 @@ class BatchResult:
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         played_steps: The steps that the adapter has played by itself, in `played_tapes` and to reduce suspicious ones.
         hangs: The number of played tapes to which the adapter has not responded.
+        doubts: For each suspicion that is no false alarm but could not be repeated, the words for the report.
         queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
         promises: The optional duties that the adapter has promised in any run.
@@ -80,6 +81,7 @@ class BatchResult:
     hangs: int = 0
     suspicions: Counter[SuspicionStage] = field(default_factory=Counter)
     suspects: set[Suspect] = field(default_factory=set)
+    doubts: dict[str, str] = field(default_factory=dict)
     cluster_sizes: set[int] = field(default_factory=set)
     statistics: Counter[str] = field(default_factory=Counter)
     inputs: InputCounts = field(default_factory=Counter)
@@ -101,8 +103,8 @@ class BatchResult:
 
     @property
     def cost(self) -> float:
-        """The part of the suite's budget that was used, in requests."""
-        return self.requests + self.played_steps / PLAYED_STEPS_PER_REQUEST
+        """The part of the suite's budget that was used, in requests. A tape without steps costs something, too."""
+        return self.requests + (self.played_steps + self.played_tapes) / PLAYED_STEPS_PER_REQUEST
 
     def add(self, later: "BatchResult") -> None:
         """Add a later result of the same part. Numbers are added, and of any other values, the first is kept."""

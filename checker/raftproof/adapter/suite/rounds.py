@@ -99,6 +99,9 @@ LARGEST_EXPLORATION = 1 / 12
 """The share of their budget after which one exploration ends."""
 
 MIN_EXPLORED_STEPS = 2_000
+MAX_EXPLORED_STEPS = 100_000
+"""The limits for one exploration with any effort. The second bounds its memory."""
+
 STATES_PER_STEP = 4
 """The limit of an exploration's states, for each step that it may ask for."""
 
@@ -162,9 +165,11 @@ class AdapterSuite:
         # A run that continues a corpus must not write the same tapes as the run before it.
         self._positions = count(plan.corpus.runs << 32)
         self._tape_parts = list(tape_parts(capabilities, plan.setup, plan.servers, plan.methods))
-        self._corpora = {
-            str(part): plan.corpus.restore(part.setup, part.generator(Rng(0)).could_write) for part in self._tape_parts
-        }
+        suits = {str(part): part.generator(Rng(0)).could_write for part in self._tape_parts}
+        self._corpora = {name: plan.corpus.restore(plan.setup, suits[name]) for name in suits}
+        self._unused_tapes = [
+            tape for tape in plan.corpus.tapes if not any(each(tape.setup(plan.setup)) for each in suits.values())
+        ]
         self.restored_features = sum(len(corpus.tapes) for corpus in self._corpora.values())
         self._shrunk: Counter[Hashable] = Counter()
         """The number of shrunk runs for each signature, and for each symptom."""
@@ -200,13 +205,14 @@ class AdapterSuite:
     @property
     def corpus(self) -> SavedCorpus:
         """The corpus for the next run."""
-        return to_saved(self._corpora.values(), self.plan.corpus.runs + 1)
+        return to_saved(self._corpora.values(), self.plan.corpus.runs + 1, self._unused_tapes)
 
     def findings(self) -> list[Finding[Reproduction]]:
         """Return the findings so far, without the deviations that the baseline accepts."""
         return merge_findings(self.reproductions)
 
-    def run(self, tasks: Tasks) -> None:
+    def run(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None = None) -> None:
+        """`checkpoint` gets the corpus after each round of tapes."""
         try:
             if "self-check" in self.plan.methods:
                 self._progress(SuiteProgress("testing the adapter"))
@@ -217,6 +223,8 @@ class AdapterSuite:
                         self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
             for parts in self._rounds():
                 self._run_round(tasks, parts)
+                if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
+                    checkpoint(self.corpus)
                 self._shrink_faults(tasks)
                 if self.early_end:
                     return
@@ -316,7 +324,7 @@ class AdapterSuite:
         done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
         summaries = [result.exploration for result in done if result.exploration]
         budget = (EXPLORED_STEPS_WITH_PLAY if "play" in self.capabilities.can else EXPLORED_STEPS) * self.plan.effort
-        max_steps = max(MIN_EXPLORED_STEPS, round(LARGEST_EXPLORATION * budget))
+        max_steps = min(MAX_EXPLORED_STEPS, max(MIN_EXPLORED_STEPS, round(LARGEST_EXPLORATION * budget)))
         spent = sum(max(each.library_steps, each.states // STATES_PER_STEP) for each in summaries)
         if any(each.ending == "unsound hash" for each in summaries) or spent >= budget:
             return []

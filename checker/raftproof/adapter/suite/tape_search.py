@@ -5,11 +5,11 @@ seen yet, because only the oracle notices a false guard or a neglected duty.
 """
 
 import math
-from collections import Counter
+from collections.abc import Iterable
 from contextlib import suppress
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import AdapterError, UnsupportedSetupError
+from raftproof.adapter.protocol import UnsupportedSetupError
 from raftproof.adapter.recovery import FULL_PATIENCE, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
 from raftproof.adapter.suite.collecting import RunCollector
@@ -17,10 +17,9 @@ from raftproof.adapter.suite.parts import TapePart
 from raftproof.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.adapter.tapes.corpus import Corpus
 from raftproof.adapter.tapes.features import DEVIATIONS, RELATIONS, Sighting, play_with_features
-from raftproof.adapter.tapes.kits import CRASH, HANG, KitPlayer, PlayedTape
+from raftproof.adapter.tapes.kits import HANG, KitPlayer, PlayedTape, PlayFailure
 from raftproof.adapter.tapes.operations import Tape
-from raftproof.adapter.tapes.suspicions import TapeReducer, suspect_of
-from raftproof.oracle.errors import NoResponseError
+from raftproof.adapter.tapes.suspicions import Suspect, TapeReducer, suspect_of
 
 TAPES_PER_REQUEST = 50
 USUAL_TAPE_STEPS = 200
@@ -46,7 +45,7 @@ LEADER_TEST_CHANCE = 0.4
 """The share of the recoveries that go on to test the idle leader, which takes about as long as the recovery itself."""
 
 MAX_DISMISSALS = 3
-"""A batch judges a suspicion only until the oracle has dismissed it this often."""
+"""A batch does not judge a tape that resembles this many false alarms."""
 
 
 class TapeSearch:
@@ -60,10 +59,10 @@ class TapeSearch:
         self._corpus = self._earlier_corpus.copy()
         self._kit = KitPlayer(runs.adapter, self._count_played) if "play" in part.capabilities.can else None
         self._suspects = set(runs.batch.knowledge.suspects)
-        self._waiting: list[tuple[Tape, str]] = []
+        self._waiting: list[tuple[Tape, PlayedTape]] = []
         """The suspicious tapes that have not been followed up yet."""
         self._raised = {suspect.suspicion for suspect in self._suspects}
-        self._dismissals: Counter[str] = Counter()
+        self._false_alarms: list[Suspect] = []
         self._judging_cost = 0.0
         self._suspicion_cost = 0.0
 
@@ -119,14 +118,14 @@ class TapeSearch:
                 self._judge(self._generator.with_recovery(tape.prefix(position, events)))
 
     def _play_in_kit(self, kit: KitPlayer) -> None:
-        result = self._result
-        affordable = (self._runs.batch.requests - result.cost) * PLAYED_STEPS_PER_REQUEST / USUAL_TAPE_STEPS
+        result, budget = self._result, self._runs.batch.requests
+        affordable = (budget - result.cost) * PLAYED_STEPS_PER_REQUEST / USUAL_TAPE_STEPS
         written = [self._write() for _ in range(max(1, min(TAPES_PER_REQUEST, int(affordable))))]
         for (tape, since), played in zip(written, self._play(kit, [tape for tape, _ in written]), strict=False):
             if not played.suspicion:
                 self._corpus.add(tape, played.features, since)
         self._follow_up_all(kit)
-        while self._judging_cost <= JUDGED_SHARE * result.cost and self._may_judge():
+        while self._judging_cost <= JUDGED_SHARE * min(result.cost, budget) and self._may_judge():
             cost = result.cost
             tape = self._choose_for_oracle(kit) or self._write()[0]
             _, sightings = self._judge(tape)
@@ -137,7 +136,7 @@ class TapeSearch:
     def _play(self, kit: KitPlayer, tapes: list[Tape]) -> list[PlayedTape]:
         results = kit.play(tapes)
         self._result.played_tapes += len(results)
-        self._waiting += [(tape, each.suspicion) for tape, each in zip(tapes, results, strict=False) if each.suspicion]
+        self._note_suspicious(zip(tapes, results, strict=False))
         return results
 
     def _may_judge(self) -> bool:
@@ -159,68 +158,96 @@ class TapeSearch:
         corpus.judged |= reached
         return best
 
+    # Suspicions
+
+    def _note_suspicious(self, results: Iterable[tuple[Tape, PlayedTape]]) -> None:
+        self._waiting += [(tape, played) for tape, played in results if played.suspicion and not played.has_no_response]
+
     def _follow_up_all(self, kit: KitPlayer) -> None:
-        """Follow up the short tapes first. A hang ends the batch, so it comes last."""
-        while self._waiting:
-            tape, suspicion = min(self._waiting, key=lambda each: (each[1] == HANG, each[0].length))
-            self._waiting.remove((tape, suspicion))
-            self._raised.add(suspicion)
+        """Follow up the short tapes first. A hang ends the batch, so the kit's failures come last."""
+        while self._waiting or kit.failures:
             self._result.suspicions["raised"] += 1
             cost = self._result.cost
-            self._follow_up(kit, tape, suspicion)
+            if self._waiting:
+                self._waiting.sort(key=lambda each: each[0].length)
+                self._follow_up(kit, *self._waiting.pop(0))
+            else:
+                self._trace_failure(kit.failures.pop(0))
             self._suspicion_cost += self._result.cost - cost
 
-    def _follow_up(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
+    def _follow_up(self, kit: KitPlayer, tape: Tape, played: PlayedTape) -> None:
         """Decide whether a suspicious tape is worth the oracle's time, and if so, reduce it and have it judged."""
-        runs = self._runs
-        is_explained = suspect_of(tape, suspicion).is_explained_by(self._suspects)
+        runs, suspect = self._runs, suspect_of(tape, played.suspicion)
+        self._raised.add(played.suspicion)
         is_faulty = runs.has_violation or runs.batch.knowledge.patterns
-        share = SECOND_LOOK_SHARE if is_explained else SUSPICION_SHARE
-        if suspicion == HANG or (suspicion == CRASH and not is_explained):
-            self._trace_failure(tape, suspicion)
-        elif is_faulty and (self._suspicion_cost > share * runs.batch.requests or not runs.may_go_on(math.inf)):
+        share = SECOND_LOOK_SHARE if suspect.is_explained_by(self._suspects) else SUSPICION_SHARE
+        is_spent = self._suspicion_cost > share * runs.batch.requests or not runs.may_go_on(math.inf)
+        if (is_faulty and is_spent) or self._result.is_silent:
             return
-        elif self._dismissals[suspicion] >= MAX_DISMISSALS:
+        if sum(map(suspect.resembles, self._false_alarms)) >= MAX_DISMISSALS:
             self._result.suspicions["like dismissed"] += 1
-        elif suspicion != CRASH and kit.play([tape], FULL_PATIENCE)[0].suspicion:  # or the library was only slow
-            self._reduce_and_confirm(kit, tape, suspicion)
+            return
+        [repeated] = kit.play([tape], FULL_PATIENCE)
+        if repeated.has_no_response:
+            return  # `kit.failures` has it
+        if repeated.suspicion:
+            self._reduce_and_confirm(kit, tape, played.suspicion)
+        elif played.down is not None:
+            self._result.suspicions["only slow"] += 1
+        else:
+            self._doubt(played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}')
 
     def _reduce_and_confirm(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
         reducer = TapeReducer(kit, tape, suspicion)
         reduced = reducer.reduce_ingredients()
         if suspect_of(reduced, suspicion) not in self._suspects:
             reduced = reducer.reduce_fully()
-        self._waiting += [(other, text) for text, other in reducer.by_products.items() if text not in self._raised]
+        self._note_suspicious(each for other, each in reducer.by_products.items() if other not in self._raised)
         if suspect_of(reduced, suspicion) in self._suspects:
             return
         # The reduction may have turned a stall into a recovery that is only slow.
         confirmed = next((each for each in dict.fromkeys((reduced, tape)) if self._confirm(kit, each)), None)
-        self._note_verdict(confirmed or tape, suspicion, confirmed is not None)
+        self._note_verdict(suspect_of(confirmed or reduced, suspicion), confirmed is not None)
 
     def _confirm(self, kit: KitPlayer, tape: Tape) -> bool:
         """Replay the events of a suspicious tape under the oracle, and return whether they violate a property."""
         [played] = kit.play([tape], FULL_PATIENCE, with_events=True)
-        if not played.suspicion:
+        if not played.suspicion or played.has_no_response:
             return False
         run = replay(self._runs.adapter, played.schedule(tape), patience=self._runs.patience)
         self._result.recoveries += played.down is not None
         self._runs.add_run(run)
+        if played.is_panic and run.cluster.violation is None:  # a monitor may be wrong, but a panic has happened
+            self._doubt(played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests')
         return run.cluster.violation is not None
 
-    def _trace_failure(self, tape: Tape, suspicion: str) -> None:
+    def _trace_failure(self, failure: PlayFailure) -> None:
         """Judge a tape that has ended or blocked the adapter. The kit cannot report its events, so Python plays it."""
-        self._result.hangs += suspicion == HANG
-        has_failed, _ = self._judge(tape)
-        self._note_verdict(tape, suspicion, has_failed)
-        if not has_failed:  # the failure is real, so the run must not be accepted
-            text = f"{suspicion} when it plays the tape {tape.code.hex()} with {tape.setup} and the seed"
-            text += f" {tape.setup.seed}, but not when it gets the same tape as single requests"
-            raise NoResponseError(text) if suspicion == HANG else AdapterError(text)
+        suspicion, error, tape = failure
+        if tape is None:
+            self._doubt(suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}")
+        elif suspicion == HANG or not suspect_of(tape, suspicion).is_explained_by(self._suspects):
+            has_failed, _ = self._judge(tape)
+            self._note_verdict(suspect_of(tape, suspicion), has_failed)
+            if not has_failed:
+                text = f"{suspicion} when it plays {described(tape)}, but not with single requests: {error}"
+                self._doubt(suspicion, text)
+        if suspicion == HANG:
+            self._result.hangs += 1
+            self._result.is_silent = True
 
-    def _note_verdict(self, tape: Tape, suspicion: str, is_confirmed: bool) -> None:
+    def _note_verdict(self, suspect: Suspect, is_confirmed: bool) -> None:
         self._result.suspicions["confirmed" if is_confirmed else "dismissed"] += 1
         if is_confirmed:
-            self._result.suspects.add(suspect_of(tape, suspicion))
-            self._suspects |= self._result.suspects
+            self._result.suspects.add(suspect)
+            self._suspects.add(suspect)
         else:
-            self._dismissals[suspicion] += 1
+            self._false_alarms.append(suspect)
+
+    def _doubt(self, suspicion: str, text: str) -> None:
+        """Keep the run from being accepted, because something went wrong that no schedule shows."""
+        self._result.doubts.setdefault(suspicion, text)
+
+
+def described(tape: Tape) -> str:
+    return f"the tape {tape.code.hex()} ({tape.setup}, seed {tape.setup.seed})"

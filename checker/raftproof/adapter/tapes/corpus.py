@@ -114,25 +114,33 @@ class SavedTape(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     code: Annotated[bytes, msgspec.Meta(min_length=OPERATION_BYTES)]
     hits: dict[Count, Annotated[int, msgspec.Meta(ge=0)]]
 
+    def __post_init__(self) -> None:
+        if len(self.code) % OPERATION_BYTES:
+            raise ValueError(f"expected a code of {OPERATION_BYTES} bytes for each operation")
+
+    def setup(self, base: ClusterSetup) -> ClusterSetup:
+        """Return the tape's setup with the network of `base`."""
+        return base.resized(self.members, self.spares)._replace(seed=self.seed, options=self.options)
+
 
 class SavedCorpus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The corpora of a suite. `runs` counts the runs of the suite that have added to them."""
 
     format: str = FileKind.CORPUS.format
-    runs: Count = 0
+    runs: Annotated[int, msgspec.Meta(ge=0)] = 0
     tapes: tuple[SavedTape, ...] = ()
 
     def restore(self, base: ClusterSetup, suits: Callable[[ClusterSetup], bool]) -> Corpus:
         """Return a corpus of the tapes whose setups suit this run. `base` has the run's network."""
         corpus = Corpus()
         for saved in self.tapes:
-            setup = base.resized(saved.members, saved.spares)._replace(seed=saved.seed, options=saved.options)
-            if suits(setup):
+            if suits(setup := saved.setup(base)):
                 corpus.merge(Corpus(Counter(saved.hits), dict.fromkeys(saved.hits, Tape(setup, saved.code))))
         return corpus
 
 
-def to_saved(corpora: Iterable[Corpus], runs: int) -> SavedCorpus:
+def to_saved(corpora: Iterable[Corpus], runs: int, unused: Iterable[SavedTape] = ()) -> SavedCorpus:
+    """`unused` has the saved tapes that did not suit this run. They stay, because they may suit the next one."""
     hits: dict[Tape, dict[int, int]] = {}
     for corpus in corpora:
         for feature in sorted(corpus.tapes, key=corpus.hits.__getitem__)[:MAX_SAVED_FEATURES]:
@@ -141,7 +149,7 @@ def to_saved(corpora: Iterable[Corpus], runs: int) -> SavedCorpus:
         SavedTape(len(setup.members), len(setup.spares), setup.seed, setup.options, code, its_hits)
         for (setup, code), its_hits in hits.items()
     )
-    return SavedCorpus(runs=runs, tapes=tuple(tapes))
+    return SavedCorpus(runs=runs, tapes=(*tapes, *unused))
 
 
 def read_corpus(path: Path) -> SavedCorpus:

@@ -5,7 +5,7 @@ becomes a finding only if the oracle confirms it.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import force_setattr
@@ -42,8 +42,16 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     down: tuple[str, ...] | None = None
 
     def __post_init__(self) -> None:
-        if self.suspicion.startswith("panic"):  # the values in its text differ between the runs of one bug
+        if self.is_panic:  # the values in its text differ between the runs of one bug
             force_setattr(self, "suspicion", without_values(self.suspicion))
+
+    @property
+    def is_panic(self) -> bool:
+        return self.suspicion.startswith("panic")
+
+    @property
+    def has_no_response(self) -> bool:
+        return self.suspicion in (CRASH, HANG)
 
     def schedule(self, tape: Tape) -> Schedule:
         """Return the events for the oracle, which runs its own recovery instead of one that has stalled."""
@@ -56,10 +64,23 @@ class PlayResponse(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     played: list[PlayedTape]
 
 
+class PlayFailure(NamedTuple):
+    """A request that has left no response. `tape` is None if none of its tapes does that alone."""
+
+    suspicion: str
+    error: str
+    tape: Tape | None
+
+
 class KitPlayer:
-    """Sends tapes to an adapter that has the capability "play", and passes the number of their steps to `on_steps`."""
+    """Sends tapes to an adapter that has the capability "play", and passes the number of their steps to `on_steps`.
+
+    Attributes:
+        failures: The crashes and hangs of all requests. The caller removes those that it has dealt with.
+    """
 
     def __init__(self, adapter: Adapter, on_steps: Callable[[int], None] = lambda _: None) -> None:
+        self.failures: list[PlayFailure] = []
         self._adapter = adapter
         self._on_steps = on_steps
 
@@ -72,14 +93,18 @@ class KitPlayer:
         try:
             return self._ask(tapes, patience, with_events)
         except (StoppedError, NoResponseError) as error:
-            if len(tapes) == 1:
-                self._on_steps(tapes[0].length)
-                return [PlayedTape(tapes[0].length, suspicion=CRASH if isinstance(error, StoppedError) else HANG)]
+            failure = PlayFailure(CRASH if isinstance(error, StoppedError) else HANG, str(error), None)
+        if len(tapes) == 1:
+            self.failures.append(failure._replace(tape=tapes[0]))
+            self._on_steps(tapes[0].length)
+            return [PlayedTape(tapes[0].length, suspicion=failure.suspicion)]
         results: list[PlayedTape] = []
         for tape in tapes:
             results += self.play([tape], patience, with_events)
             if results[-1].suspicion == HANG:
                 break
+        if not any(result.has_no_response for result in results):
+            self.failures.append(failure)
         return results
 
     def _ask(self, tapes: Sequence[Tape], patience: int, with_events: bool) -> list[PlayedTape]:
@@ -96,7 +121,7 @@ class KitPlayer:
                 raise AdapterError(
                     f"{self._adapter.name}: invalid response to play: unknown server {strangers.pop()!r}"
                 )
-            self._on_steps(result.steps or 1)  # a tape that does nothing must use up the budget, too
+            self._on_steps(result.steps)
         return played
 
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.adapter.protocol import MODES
-from raftproof.adapter.tapes.kits import HANG, KitPlayer
+from raftproof.adapter.tapes.kits import HANG, KitPlayer, PlayedTape
 from raftproof.adapter.tapes.operations import OperationKind, Tape, TapeOperation
 from raftproof.engine.shrinking import shrink
 from raftproof.findings.budget import LimitReachedError
@@ -37,7 +37,10 @@ class Suspect(NamedTuple):
     ingredients: frozenset[str]
 
     def is_explained_by(self, reduced: "Iterable[Suspect]") -> bool:
-        return any(known.suspicion == self.suspicion and known.ingredients <= self.ingredients for known in reduced)
+        return any(map(self.resembles, reduced))
+
+    def resembles(self, reduced: "Suspect") -> bool:
+        return reduced.suspicion == self.suspicion and reduced.ingredients <= self.ingredients
 
 
 def ingredient_of(operation: TapeOperation) -> str:
@@ -56,11 +59,11 @@ class TapeReducer:
     """Removes modes, options and operations from a tape for as long as the kit raises the same suspicion.
 
     Attributes:
-        by_products: For each other suspicion that an attempt has raised, its last tape.
+        by_products: For each other suspicion that an attempt has raised, the last such tape and its result.
     """
 
     def __init__(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
-        self.by_products: dict[str, Tape] = {}
+        self.by_products: dict[str, tuple[Tape, PlayedTape]] = {}
         self._kit = kit
         self._best = tape
         self._suspicion = suspicion
@@ -99,7 +102,7 @@ class TapeReducer:
         [played] = self._kit.play([tape])
         self._steps += 1 + played.steps
         if played.suspicion not in ("", self._suspicion):
-            self.by_products[played.suspicion] = tape
+            self.by_products[played.suspicion] = tape, played
         if played.suspicion == HANG:
             raise LimitReachedError
         if played.suspicion != self._suspicion:

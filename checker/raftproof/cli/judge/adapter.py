@@ -1,6 +1,7 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
 import shlex
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -175,6 +176,7 @@ def adapter(
                 allow=allow or (),
                 coverage=coverage or (),
                 corpus=read_corpus(save / CORPUS_NAME) if save else None,
+                checkpoint=partial(write_corpus, path=save / CORPUS_NAME) if save else None,
                 fail_fast=fail_fast,
                 max_seconds=max_seconds,
                 timeout=timeout,

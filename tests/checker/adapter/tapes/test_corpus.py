@@ -10,7 +10,7 @@ from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.suite import rounds
 from raftproof.adapter.tapes import corpus as corpus_module
-from raftproof.adapter.tapes.corpus import CORPUS_NAME, Corpus, read_corpus, to_saved
+from raftproof.adapter.tapes.corpus import CORPUS_NAME, Corpus, SavedCorpus, read_corpus, to_saved
 from raftproof.adapter.tapes.features import FAMILIES
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.adapter.tapes.operations import OperationKind as Do
@@ -76,6 +76,16 @@ def test_a_run_continues_from_an_earlier_corpus_with_other_tapes() -> None:
     features = [{feature for tape in run.corpus.tapes for feature in tape.hits} for run in (first, second)]
     assert features[0] < features[1]
     assert (second.restored_features, second.corpus.runs) == (len(features[0]), 2)
+
+
+def test_a_narrower_run_keeps_the_other_tapes_in_each_checkpoint() -> None:
+    corpus = Corpus()
+    corpus.add(TAPE, [(0, 2, 1)])
+    earlier = to_saved([corpus], 1)
+    checkpoints: list[SavedCorpus] = []
+    judgement = sampled(ReferenceAdapter(), 100, servers=1, corpus=earlier, checkpoint=checkpoints.append)
+    assert checkpoints == [judgement.corpus]
+    assert earlier.tapes[0] in checkpoints[0].tapes
 
 
 @pytest.mark.thorough

@@ -1,7 +1,7 @@
 """An adapter that plays tapes only raises suspicions. The oracle decides, and no failure of the adapter is lost."""
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -19,6 +19,7 @@ from raftproof.adapter.tapes.kits import CRASH, HANG, KitPlayer
 from raftproof.adapter.tapes.operations import OperationKind as Do
 from raftproof.adapter.tapes.operations import Tape, TapeOperation
 from raftproof.adapter.tapes.suspicions import TapeReducer, suspect_of
+from raftproof.oracle.errors import NoResponseError
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import responding, sampled
@@ -28,6 +29,22 @@ from tests.support.seeds import discover
 
 HARMLESS = Tape(ClusterSetup()).with_operations([TapeOperation(Do.CAMPAIGN)])
 FATAL = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), TapeOperation(Do.TRANSFER, 0, 1)])
+
+
+Misbehaviour = Callable[[Mapping[str, Any], list[dict[str, Any]]], None]
+"""Gets a request "play" and its results, which it may change."""
+
+
+class Misbehaving(PlayingAdapter):
+    def __init__(self, misbehaviour: Misbehaviour) -> None:
+        super().__init__()
+        self._misbehaviour = misbehaviour
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        response = super().ask(request)
+        if request["do"] == "play":
+            self._misbehaviour(request, response["played"])
+        return response
 
 
 def dying(way: str) -> list[str]:
@@ -52,14 +69,8 @@ def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
 
 
 def test_a_suspicion_is_followed_up_if_its_tape_was_played_to_choose_one_for_the_oracle() -> None:
-    class SuspiciousOfCandidates(PlayingAdapter):
-        def ask(self, request: Mapping[str, Any]) -> Any:
-            response = super().ask(request)
-            if len(request.get("tapes", ())) == JUDGING_CANDIDATES:
-                response["played"][0]["suspicion"] = "a hunch"
-            return response
-
-    assert sampled(SuspiciousOfCandidates(), 10).played.suspicions
+    adapter = Misbehaving(suspects("a hunch", lambda request: len(request["tapes"]) == JUDGING_CANDIDATES))
+    assert sampled(adapter, 10).played.suspicions
 
 
 class TwoBugs(ReferenceServer):
@@ -98,7 +109,7 @@ def test_another_suspicion_that_a_reduction_raises_is_kept() -> None:
     tape = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), TapeOperation(Do.CRASH, 2)])
     reducer = TapeReducer(KitPlayer(PlayingAdapter(suspect=suspect)), tape, "with a crash")
     reducer.reduce_ingredients()
-    assert reducer.by_products == {"without a crash": HARMLESS}
+    assert reducer.by_products["without a crash"][0] == HARMLESS
 
 
 class Fragile(PlayingAdapter):
@@ -115,10 +126,71 @@ def test_a_crash_is_traced_to_its_tape_and_loses_no_other() -> None:
     assert [(tape.suspicion, bool(tape.features)) for tape in played] == [("", True), (CRASH, False), ("", True)]
 
 
-def test_a_crash_that_the_oracle_cannot_repeat_is_not_accepted() -> None:
-    judgement = discover(lambda seed: sampled(Fragile(), 100, seed=seed), lambda found: found.played.suspicions)
-    assert not judgement.is_accepted
-    assert "the adapter ends when it plays the tape" in judgement.adapter_errors[0]
+def fails(error: Exception, applies: Callable[[Mapping[str, Any]], bool]) -> Misbehaviour:
+    """Return a misbehaviour that raises an error at the first request for which it applies."""
+    errors = [error]
+
+    def misbehave(request: Mapping[str, Any], _: list[dict[str, Any]]) -> None:
+        if errors and applies(request):
+            raise errors.pop()
+
+    return misbehave
+
+
+def suspects(suspicion: str, applies: Callable[[Mapping[str, Any]], bool]) -> Misbehaviour:
+    return lambda request, played: played[0].update(suspicion=suspicion * applies(request))
+
+
+def is_batch(request: Mapping[str, Any]) -> bool:
+    return len(request["tapes"]) > 1
+
+
+def crashes_with_patience(request: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
+    if request["patience"] > 1:
+        raise StoppedError("boom")
+    played[0].update(suspicion="a stall", down=[])
+
+
+def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
+    played[:] = [{"steps": 0}] * len(played)
+
+
+@pytest.mark.parametrize(
+    ("misbehaviour", "reason"),
+    [
+        (fails(StoppedError("boom"), is_batch), "several tapes, but with none of them alone: boom"),
+        (fails(NoResponseError("silence"), is_batch), "several tapes, but with none of them alone: silence"),
+        (crashes_with_patience, "but not with single requests: boom"),
+        (suspects("two leaders", is_batch), 'reported "two leaders" only once'),
+        (suspects("panic: nil map", lambda _: True), '"panic: nil map" in the tape'),
+        (plays_nothing, "without a single step"),
+    ],
+)
+def test_a_failure_that_no_schedule_shows_is_not_accepted(misbehaviour: Misbehaviour, reason: str) -> None:
+    judgement = sampled(Misbehaving(misbehaviour), 20)
+    assert judgement.verdict == "inconclusive"
+    assert reason in judgement.open_conditions[0]
+
+
+def test_a_single_hang_that_the_oracle_confirms_is_not_accepted() -> None:
+    class HangsWithOneSeed(PlayingAdapter):
+        fatal_seed = seed = None
+
+        def ask(self, request: Mapping[str, Any]) -> Any:
+            if request["do"] == "play" and self.fatal_seed is None:
+                self.fatal_seed = request["tapes"][0]["seed"]
+            self.seed = request.get("seed", self.seed)
+            if request["do"] not in ("begin", "play") and self.seed == self.fatal_seed:
+                raise NoResponseError("silence")
+            return super().ask(request)
+
+        def _play(self, fields: Mapping[str, Any], patience: int, with_events: bool) -> Any:
+            if fields["seed"] == self.fatal_seed:
+                raise NoResponseError("silence")
+            return super()._play(fields, patience, with_events)
+
+    judgement = sampled(HangsWithOneSeed(), 20)
+    assert (judgement.verdict, judgement.played.confirmed) == ("inconclusive", 1)
 
 
 @pytest.mark.parametrize("response", [{"error": "what?"}, {"played": []}, {"played": [{"steps": 1, "down": ["9"]}]}])
