@@ -160,7 +160,9 @@ func (w *world[M]) recordFeatures(server int, do string, message *letter, before
 	}
 	// Only the other rules of Raft keep such a server from making decisions of its own.
 	if n.inUse.canBypass(w.agreed) {
-		w.sight(3, mix(role, int(n.ignorance), n.inUse.statusOf(server), w.agreed.statusOf(server)))
+		statuses := n.inUse.statusOf(server)<<3 | w.agreed.statusOf(server)
+		removed, demoted := n.inUse.voters&^w.agreed.members(), n.inUse.voters&w.agreed.learners
+		w.sight(3, mix(role, int(n.ignorance), statuses, bit(removed != 0), bit(demoted != 0)))
 	}
 	for other, theirs := range w.nodes {
 		if other != server && theirs.isUp {

@@ -204,8 +204,10 @@ impl Monitors {
             self.sight(3, self.beliefs(seen));
         }
         // Only the other rules of Raft keep such a server from making decisions of its own.
-        if has_changed && seen[server].in_use.can_bypass(self.agreed) {
-            self.sight(3, mix(&[role, now.1, status_of(server, seen[server].in_use), status_of(server, self.agreed)]));
+        let (own, agreed) = (seen[server].in_use, self.agreed);
+        if has_changed && own.can_bypass(agreed) {
+            let former_voters = bits(&[own.voters & !agreed.members() != 0, own.voters & agreed.learners != 0]);
+            self.sight(3, mix(&[role, now.1, status_of(server, own), status_of(server, agreed), former_voters]));
         }
         if has_changed || now.0 != local {
             for other in (0..seen.len()).filter(|&other| other != server && seen[other].is_up) {

@@ -44,6 +44,11 @@ RARE_HITS = 10
 LEADER_TEST_CHANCE = 0.4
 """The share of the recoveries that go on to test the idle leader, which takes about as long as the recovery itself."""
 
+EXAGGERATIONS = 40
+EXAGGERATION_SHARE = 0.2
+"""A slow recovery is often just short of a stall. So the first one in a batch gets this many variants, within this
+share of the budget."""
+
 MAX_DISMISSALS = 3
 """A batch does not judge a tape that resembles this many false alarms."""
 
@@ -194,8 +199,16 @@ class TapeSearch:
             self._reduce_and_confirm(kit, tape, played.suspicion)
         elif played.down is not None:
             self._result.suspicions["only slow"] += 1
+            if self._result.suspicions["only slow"] == 1:
+                self._exaggerate(kit, tape)
         else:
             self._doubt(played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}')
+
+    def _exaggerate(self, kit: KitPlayer, tape: Tape) -> None:
+        budget = self._result.cost + EXAGGERATION_SHARE * self._runs.batch.requests
+        for _ in range(EXAGGERATIONS):
+            if self._runs.may_go_on(budget):
+                self._play(kit, [self._generator.exaggerate(tape)])
 
     def _reduce_and_confirm(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
         reducer = TapeReducer(kit, tape, suspicion)

@@ -138,6 +138,17 @@ class TapeGenerator:
         ending = tape.with_operations([*self._last_events(tape.setup), recovery])
         return tape._replace(code=tape.code + ending.code)
 
+    def exaggerate(self, tape: Tape) -> Tape:
+        """Return a tape in which some situation of another one lasts longer: time passes, or operations repeat."""
+        rng, operations = self._rng, list(tape.operations())
+        position = rng.below(len(operations))
+        if tape.setup.options.ticks and rng.chance(0.5):
+            more = [TapeOperation(Do.TICK, 0, MAX_LAST_TICKS)]
+        else:
+            more = operations[max(0, position - 1 - rng.below(4)) : position]
+        operations[position:position] = more * (1 + rng.below(4))
+        return tape.with_operations(self._respect_leases(operations))
+
     def _warm_up(self, setup: ClusterSetup) -> Iterator[TapeOperation]:
         """Most tapes begin with a healthy cluster, which may have a learner. By chance, that would take many steps."""
         rng = self._rng
