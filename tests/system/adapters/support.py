@@ -24,7 +24,7 @@ ETCD_FAULTS = (
 )
 """The values of `-fault` in the adapter of etcd's raft. The judges must find each."""
 
-ETCD_NEGLECTS = ("serve-reads", "serve-early-reads", "accept-a-change")
+ETCD_NEGLECTS = ("serve-reads", "serve-early-reads", "accept-a-change", "grant-a-free-vote")
 KNOWN_NEGLECTS = {
     "etcd_raft": ETCD_NEGLECTS,
     "etcd_raft_v37": ETCD_NEGLECTS,

@@ -153,6 +153,29 @@ def test_two_candidates_race_with_their_terms(library: str, pre_vote: bool) -> N
         assert bool(cluster.running_leaders()) == pre_vote
 
 
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+@pytest.mark.parametrize("lags", [True, False])
+def test_a_follower_with_an_unapplied_change_renews_the_lease_of_a_dead_leader(library: str, lags: bool) -> None:
+    """The leader has been dead for five election timeouts, but the follower still ignores a vote request."""
+
+    def ignores_the_request(ticks: int) -> bool:
+        setup = ClusterSetup(spares=("4",), options=ClusterOptions(ticks=True, lagging_apply=True))
+        cluster = AdapterCluster(process, setup, "nothing")
+        leader = tick_until_elected(cluster, "123")
+        follower, candidate = "123".replace(leader, "")
+        cluster.lagging = {follower} if lags else set()
+        cluster.execute_at("change", leader, member="4", to="learner")
+        let_time_pass(cluster, "123", ticks=3)
+        cluster.execute_at("crash", leader)
+        let_time_pass(cluster, "", ticks)
+        requests = [each for each in cluster.messages.sent if (each.sender, each.to) == (candidate, follower)]
+        cluster.deliver(requests[-1])
+        return cluster.states[follower].term < requests[-1].term
+
+    with closing(AdapterProcess(adapter(library, *DEFAULTS))) as process:
+        assert any(map(ignores_the_request, (100, 105, 110))) == lags
+
+
 def let_time_pass(cluster: AdapterCluster, group: str, ticks: int) -> None:
     for _ in range(ticks):
         for server in cluster.servers:
