@@ -83,6 +83,27 @@ def test_a_demoted_leader_blocks_all_elections(
 
 
 @pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+@pytest.mark.parametrize("reaches_the_learner", [True, False])
+def test_a_promoted_learner_blocks_all_elections(
+    reproduction: Reproduction, library: str, reaches_the_learner: bool
+) -> None:
+    """Servers 1 and 2 need the vote of server 4, which has a longer log, but does not know that it is a voter."""
+    is_kept = reaches_the_learner and library == "etcd_raft"
+    with reproduction(library, *DEFAULTS, spares="4", is_kept=is_kept) as cluster:
+        ask_among(cluster, "123", "timeout")
+        ask_among(cluster, "1234", "change", member="4", to="learner")
+        cluster.ask("change", "1", member="4", to="voter")
+        cluster.pass_on("1", "3")
+        cluster.settle("12")
+        cluster.take_over("3", "123")
+        cluster.settle("34" if reaches_the_learner else "3")
+        cluster.ask("crash", "3")
+        for servers in ["124", "241", "412"] * 10:
+            ask_among(cluster, servers, "timeout")
+        assert bool(cluster.leaders().keys() - {"3"}) != reaches_the_learner
+
+
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
 @pytest.mark.parametrize(("to", "is_lost"), [("removed", True), ("learner", False)])
 def test_a_leader_that_becomes_the_only_member_loses_a_read(
     reproduction: Reproduction, library: str, to: str, is_lost: bool
