@@ -128,6 +128,20 @@ def lag_behind_change(cluster: AdapterCluster) -> None:
     cluster.lagging = set()
 
 
+def compact_unacknowledged(cluster: AdapterCluster) -> None:
+    """The follower catches up with a write that it has missed, and compacts it. The leader hears of neither."""
+    others = [server for server in cluster.servers if server != FOLLOWER]
+    for group in (cluster.servers, others):
+        cluster.execute_at("propose", LEADER)
+        complete(replicate(cluster, LEADER, group, patience=1))
+        cluster.messages.set_all_aside()
+    for _ in replicate(cluster, LEADER, [LEADER, FOLLOWER]):
+        if cluster.states[FOLLOWER].last == cluster.states[LEADER].last:
+            break
+    cluster.messages.set_all_aside()
+    cluster.execute_at("compact", FOLLOWER)
+
+
 def fail_transfer(cluster: AdapterCluster) -> None:
     cluster.execute_at("transfer", LEADER, member=FOLLOWER)
     cluster.execute_at("propose", LEADER)
@@ -163,6 +177,7 @@ CHANGES: Mapping[str, ClusterChange] = {
     "two missed elections": ClusterChange(miss_elections),
     "a restart of the follower": ClusterChange(lambda cluster: cluster.reboot(FOLLOWER)),
     "a compaction": ClusterChange(ask_leader("compact"), ("compact",)),
+    "a compaction of unacknowledged entries": ClusterChange(compact_unacknowledged, ("compact",)),
     "a transfer": ClusterChange(ask_leader("transfer", member=FOLLOWER), ("transfer",)),
     "a failed transfer": ClusterChange(fail_transfer, ("transfer",)),
     "the removal of the follower": ClusterChange(ask_leader("change", member=FOLLOWER, to="removed"), ("change",)),

@@ -95,7 +95,7 @@ EXPLORED_STEPS_WITH_PLAY = 20_000
 If the adapter plays tapes by itself, these reach the same states far sooner (docs/design/scheduler.md)."""
 
 EXPLORATIONS_PER_ROUND = 6
-LARGEST_EXPLORATION = 1 / 12
+LARGEST_EXPLORATION = 1 / 10
 """The share of their budget after which one exploration ends."""
 
 MIN_EXPLORED_STEPS = 2_000
