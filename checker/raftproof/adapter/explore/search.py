@@ -14,7 +14,8 @@ from raftproof.adapter.explore.library import Library, StepLimitError, UnsoundHa
 from raftproof.adapter.explore.process import EndlessStateError, LibrarySteps
 from raftproof.adapter.explore.system import library_properties, library_system, node_of
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup, begin_run
-from raftproof.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
+from raftproof.adapter.schedules.macro_steps import complete, holders_of, split
 from raftproof.budget import INTERRUPTED
 from raftproof.engine import Counterexample, Result, check
 from raftproof.engine.semantics import Semantics
@@ -170,6 +171,13 @@ class LibraryExploration:
 
     # Counterexamples
 
+    def _lose_committed_entry(self, schedule: Schedule) -> FinishedRun | None:
+        """Cut off the holders of an entry that was committed too early. A replay notices only the actual loss."""
+        cluster = replay(self._adapter, schedule).cluster
+        with suppress(*END_OF_RUN):
+            complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+        return FinishedRun(cluster) if cluster.violation else None
+
     def _follow(self, found: Counterexample) -> str:
         """Repeat a counterexample as a whole cluster. Return why the exploration ends here; "" if it can go on."""
         transitions = transitions_of(found)
@@ -177,7 +185,10 @@ class LibraryExploration:
         for pid, start in enumerate(found.states[0].processes):  # it must not rest on a wrong hash
             if own := [asked for transition, asked in inputs if transition.event.pid == pid]:
                 verify(self._library, start.state, own)  # type: ignore[attr-defined]
-        run = replay(self._adapter, Schedule(self._setup, events_of(self._steps, transitions)))
+        schedule = Schedule(self._setup, events_of(self._steps, transitions))
+        run = replay(self._adapter, schedule)
+        if run.cluster.violation is None and found.violated == properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
+            run = self._lose_committed_entry(schedule) or run
         cluster = run.cluster
         unsafe = {guard for guard, deviation in cluster.validator.deviations.items() if deviation.is_unsafe}
         if cluster.violation is None and found.error is None and ends_alike(cluster, found):
