@@ -16,7 +16,7 @@ from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.self_check import QuestionResult
-from raftproof.adapter.suite.activity import NEEDED_REQUESTS
+from raftproof.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
 from raftproof.adapter.suite.parts import ExplorationPart, ProbePart, ScriptPart, SuitePart, TapePart
 from raftproof.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
@@ -292,9 +292,8 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     for result in suite.results:
         yield from lacking_requests(result.unsupported)
     if sampled_steps(suite.results) >= ENOUGH_STEPS:
-        yield from (
-            f"{name}: 0 in all runs, although the adapter accepts the requests" for name in never_happened(suite)
-        )
+        ignored = (name for name in never_happened(suite) if name != WRITES_FAILED)
+        yield from (f"{name}: 0 in all runs, although the adapter accepts the requests" for name in ignored)
     tapes = [result for result in suite.results if isinstance(result.part, TapePart)]
     refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
     if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):

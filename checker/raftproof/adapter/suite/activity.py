@@ -10,6 +10,9 @@ from collections.abc import Iterator, Mapping
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.oracle.steps import InstallSnapshot, Other, TimeoutNow, TraceState, TraceStep
 
+WRITES_FAILED = "writes failed"
+"""If writes complete late, it depends only on the judge's luck whether one fails. So a count of 0 is only a gap."""
+
 NEEDED_REQUESTS: Mapping[str, str] = {
     "elections won": "timeout",
     "writes appended": "propose",
@@ -23,11 +26,11 @@ NEEDED_REQUESTS: Mapping[str, str] = {
     "snapshots installed": "compact",
     "reads answered": "read",
     "writes completed late": "pending_writes",
-    "writes failed": "pending_writes",
+    WRITES_FAILED: "pending_writes",
 }
 """The statistics, each with the request without which it may be 0."""
 
-WRITE_STATISTICS = {"complete": "writes completed late", "fail": "writes failed"}
+WRITE_STATISTICS = {"complete": "writes completed late", "fail": WRITES_FAILED}
 
 
 def statistics_of(cluster: AdapterCluster) -> Counter[str]:
