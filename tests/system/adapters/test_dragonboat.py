@@ -48,3 +48,19 @@ def test_a_repeated_read_confirms_a_stale_read(reproduction: Reproduction) -> No
     with reproduction("dragonboat") as cluster:
         repeat_a_read_at_a_deposed_leader(cluster)
         assert answered_reads(cluster)["r2"] == 1
+
+
+@pytest.mark.parametrize("options", [(), ("-check-quorum",)])
+def test_a_new_voter_with_a_later_term_never_catches_up(reproduction: Reproduction, options: tuple[str, ...]) -> None:
+    """Server 4 has only seen a vote request of term 2. It ignores the leader of term 1, and never campaigns."""
+    with reproduction("dragonboat", "-observers", *options, spares="4", is_kept=not options) as cluster:
+        ask_among(cluster, "123", "timeout")
+        for to in ("learner", "voter"):
+            ask_among(cluster, "123", "change", member="4", to=to)
+        ask_among(cluster, "34", "timeout")
+        cluster.ask("crash", "3")
+        for _ in range(30):
+            ask_among(cluster, "412", "timeout")
+            ask_among(cluster, "124", "heartbeat")
+        assert (cluster.states["4"].term, cluster.states["4"].last) == (2, 0)
+        assert (cluster.leaders() == {"1": 1}) == (not options)

@@ -156,11 +156,11 @@ def test_a_lease_outlasts_the_next_election_without_clock_drift(library: str) ->
         discover(is_read_stale, of=20)  # the seed draws the election timeouts
 
 
-@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37", "raft_rs"])
 @pytest.mark.parametrize("pre_vote", [False, True])
 def test_two_candidates_race_with_their_terms(library: str, pre_vote: bool) -> None:
     """Server 1 misses two changes. It then ignores the older terms of server 4, and never writes to that server."""
-    with closing(AdapterProcess(adapter(library, *DEFAULTS))) as process:
+    with closing(AdapterProcess(adapter(library, *describe(library).options))) as process:
         setup = ClusterSetup(spares=("4",), options=ClusterOptions(ticks=True, pre_vote=pre_vote))
         cluster = AdapterCluster(process, setup, "nothing")
         leader = tick_until_elected(cluster, "23")

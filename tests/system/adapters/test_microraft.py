@@ -6,11 +6,13 @@ import pytest
 
 from adapters.faulty import with_fault
 from raftproof.adapter import AdapterJudgement
+from raftproof.adapter.schedules.membership import lost_promotion
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     KNOWN_NEGLECTS,
     FixedMembers,
+    ask_among,
     assert_random_runs_find,
     has_double_vote,
     sampled,
@@ -112,3 +114,13 @@ def test_a_refused_pre_vote_does_not_spread_the_newer_term(reproduction: Reprodu
             cluster.ask("timeout", server)
             cluster.settle("12")
             assert cluster.states[server].role == "follower"
+
+
+def test_a_learner_with_the_best_log_blocks_all_elections(reproduction: Reproduction) -> None:
+    """Server 1 counts the learner 4 as a voter and needs its vote, but server 4 has a newer log."""
+    with reproduction("microraft", spares="4") as cluster:
+        lost_promotion(cluster)
+        cluster.ask("crash", "2")
+        for servers in ["134", "341", "413"] * 10:
+            ask_among(cluster, servers, "timeout")
+        assert cluster.leaders().keys() <= {"2"}
