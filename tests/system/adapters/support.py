@@ -30,6 +30,7 @@ KNOWN_NEGLECTS = {
     "etcd_raft_v37": ETCD_NEGLECTS,
     "raft_rs": ("grant-a-free-vote", "vote-for-a-successor", "replicate-in-time"),
     "dragonboat": ("serve-reads", "send-heartbeats"),
+    "openraft": ("replicate-in-time",),
     "microraft": ("keep-leading",),
     "sofa_jraft": ("adopt-a-newer-term", "accept-a-change"),
 }
