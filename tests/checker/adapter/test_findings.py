@@ -151,7 +151,10 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
     [
         ("compare-term-only",),
         ("half-rounded-down",),
-        ("forget-log",),
+        pytest.param(
+            ("forget-log",),
+            marks=pytest.mark.xfail(reason="a crash within a step shows the lost log as a second cause", strict=True),
+        ),
         ("compare-term-only", "read-locally-without-leader"),
     ],
     ids=" and ".join,

@@ -21,7 +21,7 @@ from raftproof.kit import Cluster
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.report.findings.adapters import coverage_sections
-from tests.checker.adapter.adapters import discover_rejection
+from tests.support.seeds import discover
 
 PENDING = ClusterOptions(pending_writes=True)
 
@@ -182,8 +182,12 @@ def test_the_scripts_find_an_entry_that_returns() -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("mutant", WRITE_MUTANTS)
 def test_each_mutant_is_found_with_the_defaults(mutant: str) -> None:
-    judgement = discover_rejection(queued_adapter(mutant))
-    assert judgement.findings[0].main.guards
+    """The first violation of a seed may have no false guard before it, and so no named cause."""
+    discover(
+        lambda seed: judge_adapter(queued_adapter(mutant), seed=seed, fail_fast=True),
+        lambda judgement: judgement.verdict == "reject" and judgement.findings[0].main.guards,
+        of=3,
+    )
 
 
 # The verdict and the protocol

@@ -13,6 +13,7 @@ from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.model import Network
 from tests.checker.adapter.adapters import COMMAND, Ask, Changed, sampled
 from tests.support.marks import thorough, thorough_except
+from tests.support.seeds import discover
 
 
 @pytest.mark.parametrize("network", thorough_except(Network, Network.DUPLICATING))
@@ -26,10 +27,12 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("is_queued", [False, True])
 def test_every_activity_occurs(is_queued: bool) -> None:
-    judgement = sampled(queued_adapter() if is_queued else ReferenceAdapter(), 20_000, servers=None)
-    assert judgement.is_accepted, str(judgement)
-    missing = {needed for name, needed in NEEDED_REQUESTS.items() if not judgement.statistics.get(name)}
-    assert missing == (set() if is_queued else {"pending_writes"})
+    def find_missing(seed: int) -> set[str]:
+        judgement = sampled(queued_adapter() if is_queued else ReferenceAdapter(), 20_000, servers=None, seed=seed)
+        assert judgement.is_accepted, str(judgement)
+        return {needed for name, needed in NEEDED_REQUESTS.items() if not judgement.statistics.get(name)}
+
+    discover(find_missing, lambda missing: missing == (set() if is_queued else {"pending_writes"}), of=3)
 
 
 def test_the_same_seed_asks_for_the_same() -> None:

@@ -226,7 +226,9 @@ def test_an_option_without_a_list_of_values_is_named(values: object) -> None:
 
 
 class HasFineClock(ReferenceServer):
-    declared_clock: ClassVar = {"heartbeat_ticks": 60, "min_election_ticks": 150, "max_election_ticks": 270}
+    """Its timers advance at every 30th tick, so a timeout of five such steps may end after 121 ticks."""
+
+    declared_clock: ClassVar = {"heartbeat_ticks": 60, "min_election_ticks": 121, "max_election_ticks": 270}
     ticks = 0
 
     def advance_clock(self) -> None:
