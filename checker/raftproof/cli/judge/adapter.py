@@ -175,16 +175,20 @@ def adapter(
                 baseline=baseline,
                 allow=allow or (),
                 coverage=coverage or (),
-                corpus=read_corpus(save / CORPUS_NAME) if save else None,
-                checkpoint=partial(write_corpus, path=save / CORPUS_NAME) if save else None,
                 fail_fast=fail_fast,
                 max_seconds=max_seconds,
                 timeout=timeout,
                 workers=workers,
                 ray=ray,
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
+                **(corpus_arguments(save / CORPUS_NAME) if save else {}),
             )
     return finish(judgement, save, json, junit, verbose, new_baseline)
+
+
+def corpus_arguments(path: Path) -> dict[str, Any]:
+    """Return the arguments of `judge_adapter` that continue from a file, and keep it up to date."""
+    return {"corpus": read_corpus(path), "checkpoint": partial(write_corpus, path=path)}
 
 
 def explored_bounds(options: dict[str, Any], servers: int | None, candidates: str | None, cut: str | None) -> Bounds:
