@@ -22,7 +22,7 @@ NO_OP_TRAVELS_ALONG = "acknowledges no old entry unless it also gets one of the 
 
 FIGURE_8 = {
     "gaggle": ("reject", "State Machine Safety"),
-    "jgroups_raft": ("inconclusive", "is not elected"),
+    "jgroups_raft": ("reject", "Leader Completeness"),
     "liferaft": ("reject", "Leader Completeness"),
     "little_raft": ("inconclusive", "does not support crash"),
     "noraft": ("inconclusive", NO_OP_TRAVELS_ALONG),

@@ -15,7 +15,7 @@ from raftproof.adapter.explore.process import EndlessStateError, LibrarySteps
 from raftproof.adapter.explore.system import library_properties, library_system, node_of
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup, begin_run
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.adapter.schedules.macro_steps import complete, holders_of, split
+from raftproof.adapter.schedules.macro_steps import cut_off_committed_entries
 from raftproof.budget import INTERRUPTED
 from raftproof.engine import Counterexample, Result, check
 from raftproof.engine.semantics import Semantics
@@ -175,7 +175,7 @@ class LibraryExploration:
         """Cut off the holders of an entry that was committed too early. A replay notices only the actual loss."""
         cluster = replay(self._adapter, schedule).cluster
         with suppress(*END_OF_RUN):
-            complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+            cut_off_committed_entries(cluster)
         return FinishedRun(cluster) if cluster.violation else None
 
     def _follow(self, found: Counterexample) -> str:

@@ -32,21 +32,32 @@ def figure_8(cluster: ScriptedCluster) -> None:
     append_alone(cluster, "1", *OLD_VALUES)
     cluster.note("(a) 1 leads, and appends entries that reach nobody")
 
-    cluster.take_over("5", SERVERS)
+    take_over(cluster, "5", rival="1")
     append_alone(cluster, "5", "b")
     cluster.note("(b) 5 leads, and appends other entries that reach nobody")
 
-    cluster.take_over("1", SERVERS)
+    take_over(cluster, "1", rival="5")
     replicate_old_entries(cluster)
     cluster.ask("propose", "1", value="c")  # a library may check the term of its last entry, not of the counted one
     replicate_old_entries(cluster)
     require_old_entries_on_a_majority(cluster)
     cluster.note("(c) 1 leads again, and a majority acknowledges only old entries; 1 must not commit them")
 
-    cluster.take_over("5", SERVERS)
+    take_over(cluster, "5", rival="1")
     cluster.replicate("5", SERVERS, "d")
     require_overwritten(cluster)
     cluster.note("(d) 5 leads again, and overwrites them")
+
+
+def take_over(cluster: ScriptedCluster, server: str, rival: str) -> None:
+    """Elect a server without its rival, which only hears of the election afterwards.
+
+    Some libraries appoint the server with the best log among those that answer, and that would be the rival.
+    """
+    cluster.take_over(server, SERVERS.replace(rival, ""))
+    for message in cluster.take(server, rival):
+        if not isinstance(message, AppendEntries):
+            cluster.deliver(message)
 
 
 def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:

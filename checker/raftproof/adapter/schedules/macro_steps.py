@@ -167,6 +167,11 @@ def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None
         complete(deliver_until_quiet(cluster, sides[leader not in side]))
 
 
+def cut_off_committed_entries(cluster: AdapterCluster) -> None:
+    """Split the cluster around the holders of the committed log. An entry that was committed too early is then lost."""
+    complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+
+
 def commits_write(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> bool:
     cluster.execute_at("propose", leader)
     complete(replicate(cluster, leader, group, patience=1))

@@ -10,7 +10,7 @@ from operator import itemgetter
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
-from raftproof.adapter.schedules.macro_steps import complete, holders_of, split
+from raftproof.adapter.schedules.macro_steps import complete, cut_off_committed_entries, holders_of, split
 from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.tapes.generator import TapePhase
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
@@ -58,8 +58,8 @@ def search_after_unsafe_deviations(runs: RunCollector) -> None:
             if cluster.setup.options.lagging_apply and (is_first or rng.chance(0.7)):
                 # An outdated configuration does harm only while its server's state machine stays behind.
                 cluster.lagging = {event.server for event in start.events[-1:]}
-            if is_first:  # an entry that was committed too early is lost without its few holders
-                complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+            if is_first:
+                cut_off_committed_entries(cluster)
             else:
                 split_at_random(cluster, rng)
         runs.confirm_and_add(FinishedRun(cluster))
