@@ -11,11 +11,12 @@ from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
-from raftproof.adapter.schedules import figure_8, membership, pending_writes
+from raftproof.adapter.schedules import duplicates, figure_8, membership, pending_writes
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.engine.simulation.scheduler import Rng
+from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
 from raftproof.raft.suite.explorations import FIVE_SERVER_ELECTIONS, for_writes_among
@@ -29,6 +30,7 @@ class Script(NamedTuple):
     needs: tuple[str, ...] = ()
     """The capabilities without which it is left out."""
     spares: int = 0
+    repeats_messages: bool = False
 
 
 SCRIPTS: Mapping[str, Script] = {
@@ -38,6 +40,7 @@ SCRIPTS: Mapping[str, Script] = {
     "forgotten-term": Script(3, pending_writes.forgotten_term, ("pending_writes",)),
     "sole-voter": Script(1, pending_writes.sole_voter, ("pending_writes", "change", "learners"), spares=1),
     "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
+    "repeated-responses": Script(len(duplicates.SERVERS), duplicates.repeated_responses, repeats_messages=True),
 }
 
 EFFORT_FOR_ALL_PROBES = 0.4
@@ -144,7 +147,8 @@ SuitePart = ScriptPart | ProbePart | TapePart | ExplorationPart | ShrinkingPart
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
     for name, script in SCRIPTS.items():
-        if servers in (None, script.servers) and capabilities.can.issuperset(script.needs):
+        suits_network = not script.repeats_messages or (setup.network or capabilities.network) is Network.DUPLICATING
+        if servers in (None, script.servers) and capabilities.can.issuperset(script.needs) and suits_network:
             options = replace(single_entries(capabilities.can), pending_writes="pending_writes" in script.needs)
             yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
 

@@ -1,0 +1,44 @@
+"""A library that counts a repeated response twice is rejected, but only if its network may repeat messages."""
+
+from functools import partial
+from typing import Any
+
+import pytest
+
+from raftimpl.core.raft import Raft
+from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.kit import Cluster, Host
+from tests.checker.adapter.adapters import by_scripts
+from tests.support.marks import thorough_except
+
+
+class CountsResponses(ReferenceServer):
+    """Takes the repetition of a response for the response of server 5."""
+
+    def __init__(self, message_type: str, host: Host) -> None:
+        super().__init__(Raft, host)
+        self.message_type = message_type
+        self.previous: tuple[str, Any] | None = None
+
+    def receive(self, sender: str, message: Any) -> None:
+        is_repeated = self.previous == (sender, message) and type(message).__name__ == self.message_type
+        self.previous = (sender, message)
+        super().receive("5" if is_repeated and self.host.name != "5" else sender, message)
+
+
+@pytest.mark.parametrize(
+    "message_type", thorough_except(["RequestVoteResponse", "AppendEntriesResponse"], "RequestVoteResponse")
+)
+def test_a_response_that_counts_twice_is_found(message_type: str) -> None:
+    judgement = by_scripts(Cluster("counter", partial(CountsResponses, message_type)), 5, fail_fast=True)
+    assert judgement.verdict == "reject"
+    assert judgement.findings[0].main.found_by == "script repeated-responses"
+
+
+def test_no_message_is_repeated_on_a_network_without_duplicates() -> None:
+    adapter = Cluster("counter", partial(CountsResponses, "RequestVoteResponse"))
+    assert not by_scripts(adapter, 5, network="unordered").findings
+
+
+def test_the_reference_counts_servers() -> None:
+    assert not by_scripts(ReferenceAdapter(), 5).findings
