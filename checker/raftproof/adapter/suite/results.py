@@ -19,6 +19,9 @@ from raftproof.judgement import Deviation
 PLAYED_STEPS_PER_REQUEST = 40
 """The budget counts this many steps in a kit as one request, because they take about as long."""
 
+MIN_STEPS_PER_TAPE = 100
+"""Writing a tape takes about as long as this many steps. That dominates if a shallow bug ends most tapes at once."""
+
 SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "like dismissed"]
 
 
@@ -103,8 +106,9 @@ class BatchResult:
 
     @property
     def cost(self) -> float:
-        """The part of the suite's budget that was used, in requests. A tape without steps costs something, too."""
-        return self.requests + (self.played_steps + self.played_tapes) / PLAYED_STEPS_PER_REQUEST
+        """The part of the suite's budget that was used, in requests."""
+        steps = max(self.played_steps + self.played_tapes, MIN_STEPS_PER_TAPE * self.played_tapes)
+        return self.requests + steps / PLAYED_STEPS_PER_REQUEST
 
     def add(self, later: "BatchResult") -> None:
         """Add a later result of the same part. Numbers are added, and of any other values, the first is kept."""

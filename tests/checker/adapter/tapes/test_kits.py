@@ -58,6 +58,14 @@ def test_played_steps_are_reported_apart_from_the_judged_ones() -> None:
     assert "only its kit's monitors checked" in " ".join(report_text(adapter_report(judgement), None, True).split())
 
 
+def test_tapes_that_end_at_once_still_use_up_the_budget() -> None:
+    class Hasty(PlayingAdapter):
+        def _play(self, fields: Mapping[str, Any], patience: int, with_events: bool) -> Any:
+            return {"steps": 1}
+
+    assert 0 < sampled(Hasty(), 200).played.tapes <= 200
+
+
 def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
     def suspect(cluster: AdapterCluster) -> str:
         return "a hunch" if cluster.executed else ""
