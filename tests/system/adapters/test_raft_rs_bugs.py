@@ -141,3 +141,30 @@ def test_a_removed_leader_panics_when_it_commits(reproduction: Reproduction, wor
         with nullcontext() if workaround else pytest.raises(StoppedError, match="on a `None` value"):
             cluster.exchange("1", "2")
         assert cluster.states["1"].configuration.voters == {"2"}
+
+
+@pytest.mark.parametrize("has_older_term", [True, False])
+def test_a_demoted_leader_of_an_older_term_blocks_all_elections(
+    reproduction: Reproduction, has_older_term: bool
+) -> None:
+    """Servers 2 and 3 need the pre-vote of the learner 1, and ignore the commit index in its outdated refusals."""
+    options = ClusterOptions(pre_vote=True)
+    flags = ("--step-down-on-removal",)
+    with reproduction("raft_rs", *flags, servers="1234", run_options=options, is_kept=has_older_term) as cluster:
+        ask_among(cluster, "1234", "timeout")
+        cluster.ask("change", "1", member="1", to="learner")
+        for follower in "23":
+            cluster.pass_on("1", follower)
+        cluster.ask("propose", "1", value="a")
+        for follower in "23":
+            cluster.pass_on(follower, "1")
+        cluster.waiting.clear()
+        if has_older_term:  # server 2 wins a pre-vote, but its vote requests are lost
+            cluster.ask("timeout", "2")
+            cluster.exchange("2", "3")
+            cluster.exchange("2", "4")
+            cluster.waiting.clear()
+        cluster.ask("crash", "4")
+        for servers in ["321", "231", "123"] * 7:
+            ask_among(cluster, servers, "timeout")
+        assert bool(cluster.leaders()) != has_older_term
