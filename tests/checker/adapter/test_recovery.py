@@ -15,6 +15,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.findings.reproductions import violation_symptom
 from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
+from raftproof.adapter.queued_reference import queued_adapter
 from raftproof.adapter.recovery.run import MAX_LOOP_EVENTS, recover
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
@@ -184,6 +185,20 @@ def test_endless_messages_end_the_recovery() -> None:
 
     schedule = Schedule(ClusterSetup().resized(1), (), ())
     assert replay(Changed(chatter), schedule, patience=1).standstill.goal == "election"
+
+
+def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.adapter.recovery.run.MAX_MESSAGES", 200)
+    cluster = ScriptedCluster(queued_adapter(), options=ClusterOptions(pending_writes=True), judged=False)
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    cluster.stalled = {"2"}
+    cluster.ask("propose", "1", value="a")
+    cluster.settle("123")
+    for _ in range(400):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("12")
+    assert recover(cluster, down=["3"], patience=1) is None
 
 
 def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:

@@ -25,7 +25,7 @@ from raftproof.adapter.recovery.quorums import (
     once_removed_servers,
     removed_servers,
 )
-from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
+from raftproof.adapter.schedules.macro_steps import QUIET_DELIVERIES, complete, deliver_until_quiet
 from raftproof.oracle import steps as msg
 
 NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
@@ -38,6 +38,9 @@ leader again and again leaves it enough time in between."""
 MAX_IGNORED_MESSAGES = 6
 """A server that was once removed counts as shut down after it has ignored this many messages in a row."""
 
+BACKLOG_HOPS = 4
+"""A message that has waited for a disk may cause this many deliveries: itself, a response, and one more exchange."""
+
 
 class FairSchedule(ABC):
     """Delivers the messages of a recovery. A subclass decides how timers fire.
@@ -45,6 +48,7 @@ class FairSchedule(ABC):
     Attributes:
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
+        backlog: The deliveries for the messages that had waited for stalled disks.
         slow_timer_rounds: The rounds that must pass before every timer of the library has run out by itself.
     """
 
@@ -54,7 +58,9 @@ class FairSchedule(ABC):
         self.cluster = cluster
         self.down = down
         self.live: list[str] = []
+        self.backlog = 0
         self.slow_timer_rounds = 0
+        self._may_have_backlog = cluster.has_pending_writes
         self._ignored_messages = dict.fromkeys(cluster.servers, 0)
 
     @abstractmethod
@@ -107,11 +113,23 @@ class FairSchedule(ABC):
                 messages.set_aside(message)
         first = len(self.cluster.executed)
         complete(deliver_until_quiet(self.cluster, self.live, self._deliver))
+        if self._may_have_backlog:
+            self._may_have_backlog = False
+            self._deliver_backlog()
         for executed in self.cluster.executed[first:]:
             if any(step.sends for step in executed.steps):
                 self._ignored_messages[executed.event.server] = 0
             elif isinstance(executed.message, (*FROM_LEADER, msg.RequestVote, msg.PreVote)):
                 self._ignored_messages[executed.event.server] += 1
+
+    def _deliver_backlog(self) -> None:
+        """A long stall of the disks releases thousands of old messages, which must not be taken for a flood."""
+        messages = self.cluster.messages
+        delivered = len(messages.delivered)
+        per_pass = QUIET_DELIVERIES * max(1, len(self.live))
+        for _ in range(BACKLOG_HOPS * (len(messages.waiting) // per_pass)):
+            complete(deliver_until_quiet(self.cluster, self.live, self._deliver))
+        self.backlog = len(messages.delivered) - delivered
 
     @abstractmethod
     def _deliver(self, message: msg.Message) -> None:

@@ -125,7 +125,8 @@ class Recovery:
                 return None
             rounds = len(self._round_starts)
             is_over = rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds)
-            is_over |= len(cluster.messages.delivered) + len(cluster.messages.waiting) > max_messages
+            backlog = self._schedule.backlog
+            is_over |= len(cluster.messages.delivered) + len(cluster.messages.waiting) > max_messages + backlog
             changes = cluster.changes
             if is_over or not self._schedule.run_round(is_late=2 * rounds >= self._max_rounds):
                 return unmet
