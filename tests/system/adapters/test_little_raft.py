@@ -4,6 +4,7 @@ import pytest
 
 from adapters.faulty import with_fault
 from raftproof.adapter import scripted
+from raftproof.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -65,3 +66,29 @@ def test_an_old_leader_overwrites_committed_entries(reproduction: Reproduction) 
         assert (cluster.states["2"].term, cluster.committed("2")) == (1, ["no-op", "x"])
         ask_among(cluster, "12", "propose", value="y")
         assert cluster.committed("2") == ["no-op", "y"]
+
+
+def test_an_acknowledgement_beyond_its_log_crashes_a_leader(reproduction: Reproduction) -> None:
+    """Server 2 answers the old leader 1 with its own last index, and server 1 reads beyond the end of its log."""
+    with reproduction("little_raft", servers="12345") as cluster:
+        ask_among(cluster, "12345", "timeout")
+        ask_among(cluster, "1345", "heartbeat")
+        ask_among(cluster, "345", "timeout")
+        ask_among(cluster, "32", "heartbeat")
+        ask_among(cluster, "32", "heartbeat")
+        ask_among(cluster, "12", "heartbeat")
+        with pytest.raises(StoppedError, match="index out of bounds"):
+            cluster.ask("heartbeat", "1")
+
+
+def test_an_outdated_vote_request_is_refused_and_then_granted(reproduction: Reproduction) -> None:
+    """Server 3 spends its vote of term 2 on a request of term 1."""
+    with reproduction("little_raft") as cluster:
+        cluster.ask("timeout", "1")
+        [outdated] = cluster.take("1", "3")
+        for _ in range(2):
+            ask_among(cluster, "2", "timeout")
+        ask_among(cluster, "32", "timeout")
+        assert (cluster.states["3"].term, cluster.states["3"].vote) == (2, None)
+        cluster.deliver(outdated)
+        assert [response.granted for response in cluster.link("3", "1")] == [False, True]
