@@ -81,6 +81,14 @@ def violated(judgement: AdapterJudgement) -> set[str]:
     return {symptom.rule for symptom in symptoms if symptom.kind == "safety"}
 
 
+def assert_accepted_but_for_stalled_elections(judgement: AdapterJudgement) -> None:
+    """Allow only the known bugs in which a membership change blocks all elections. Even short runs may find them."""
+    for finding in judgement.findings:
+        assert (finding.kind, finding.main.symptom.detail) == ("standstill", "election"), str(judgement)
+        assert {"a membership change", "joint consensus"}.intersection(finding.main.needs), str(judgement)
+    assert judgement.findings or judgement.is_accepted, str(judgement)
+
+
 def has_double_vote(judgement: AdapterJudgement) -> bool:
     return "One Vote per Term" in violated(judgement)
 

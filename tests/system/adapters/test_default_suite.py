@@ -8,7 +8,7 @@ from adapters.catalogue import describe
 from raftproof.adapter import AdapterJudgement, judge_adapter
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
-from tests.system.adapters.support import KNOWN_NEGLECTS, violated
+from tests.system.adapters.support import KNOWN_NEGLECTS, assert_accepted_but_for_stalled_elections, violated
 
 pytestmark = pytest.mark.thorough
 
@@ -28,7 +28,7 @@ def test_the_stale_read_of_raft_rs_is_found() -> None:
 def test_raft_rs_is_accepted_with_the_workarounds() -> None:
     command = adapter("raft_rs", "--check-quorum", "--workarounds", "--async-ready")
     judgement = judge_adapter(command, effort=0.5, allow=KNOWN_NEGLECTS["raft_rs"])
-    assert judgement.is_accepted, str(judgement)
+    assert_accepted_but_for_stalled_elections(judgement)
 
 
 def has_both_safety_bugs(judgement: AdapterJudgement) -> bool:

@@ -9,6 +9,7 @@ from tests.system.adapters.support import (
     KNOWN_NEGLECTS,
     answered_reads,
     ask_among,
+    assert_accepted_but_for_stalled_elections,
     assert_random_runs_find,
     repeat_a_read_at_a_deposed_leader,
     sampled,
@@ -16,10 +17,12 @@ from tests.system.adapters.support import (
 )
 
 
-@pytest.mark.parametrize(("servers", "options"), [(3, ()), (5, ("-check-quorum", "-observers"))])
+@pytest.mark.parametrize(("servers", "options"), [(3, ("-check-quorum",)), (5, ("-check-quorum", "-observers"))])
 def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
-    judgement = sampled(adapter("dragonboat", *options), servers, allow=KNOWN_NEGLECTS["dragonboat"])
-    assert judgement.is_accepted, str(judgement)
+    """CheckQuorum avoids the stall of a new voter, and a network without duplicates avoids the repeated read."""
+    command = adapter("dragonboat", *options)
+    judgement = sampled(command, servers, network="unordered", allow=KNOWN_NEGLECTS["dragonboat"])
+    assert_accepted_but_for_stalled_elections(judgement)
 
 
 def test_an_injected_fault_is_rejected() -> None:

@@ -10,6 +10,7 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_accepted_but_for_stalled_elections,
     assert_demotion_and_return,
     assert_random_runs_find,
     deliver_oldest,
@@ -23,7 +24,7 @@ DEVIATIONS = ("change-before-an-own-commit", "change-before-the-last-is-committe
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_deviates_only_from_known_guards(servers: int) -> None:
     judgement = sampled(adapter("noraft"), servers, allow=DEVIATIONS)
-    assert judgement.is_accepted, str(judgement)
+    assert_accepted_but_for_stalled_elections(judgement)
 
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
