@@ -100,7 +100,7 @@ def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
 
 def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reference_adapter, "BATCH", 64)
-    judgement = by_scripts(Changed(plain), 5)
+    judgement = by_scripts(Changed(plain), 5, network="unordered")  # only Figure 8 suits this network
     assert judgement.verdict == "inconclusive"
     assert any("script figure-8: server 2 acknowledges no old entry" in line for line in judgement.left_out)
 
