@@ -16,11 +16,11 @@ def repeated_responses(cluster: ScriptedCluster) -> None:
     settle_with_repeats(cluster, "1", "2")
     cluster.note("(a) 1 campaigns, and only 2 answers, but twice; 1 must not win")
 
-    if cluster.campaign("3", "345"):
-        cluster.replicate("3", "345")
-        cluster.ask("propose", "3", value="a")
-        cluster.ask("heartbeat", "3")
-        settle_with_repeats(cluster, "3", "4")
+    cluster.elect("3", "345")
+    cluster.replicate("3", "345")
+    cluster.ask("propose", "3", value="a")
+    cluster.ask("heartbeat", "3")
+    settle_with_repeats(cluster, "3", "4")
     cluster.note("(b) 3 leads, and only 4 acknowledges its entry, but twice; 3 must not commit it")
 
 

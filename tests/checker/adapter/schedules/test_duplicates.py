@@ -6,9 +6,12 @@ from typing import Any
 import pytest
 
 from raftimpl.core.raft import Raft
+from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.adapter.schedules.duplicates import SERVERS, repeated_responses
 from raftproof.kit import Cluster, Host
-from tests.checker.adapter.adapters import by_scripts
+from raftproof.oracle.errors import InconclusiveError
+from tests.checker.adapter.adapters import by_scripts, responding
 from tests.support.marks import thorough_except
 
 
@@ -42,3 +45,8 @@ def test_no_message_is_repeated_on_a_network_without_duplicates() -> None:
 
 def test_the_reference_counts_servers() -> None:
     assert not by_scripts(ReferenceAdapter(), 5).findings
+
+
+def test_the_script_is_inconclusive_without_a_leader() -> None:
+    with pytest.raises(InconclusiveError, match="server 3 is not elected"):
+        repeated_responses(ScriptedCluster(responding("timeout", {"steps": []}), SERVERS))
