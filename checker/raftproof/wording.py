@@ -51,3 +51,8 @@ def requirement_text(action: str, guard: str) -> str:
 def name_the_server(clause: str) -> str:
     """Replace a leading "it" or "its", which after the name of an action or a guard would seem to refer to that."""
     return re.sub(r"^its\b", "the server's", re.sub(r"^it\b", "the server", clause))
+
+
+def server_phrase(name: str) -> str:
+    """Return a server's name for use in a sentence. A bare number would read like a count or a step's number."""
+    return f"server {name}" if name.isdigit() else name

@@ -61,16 +61,16 @@ def wrapped(text: str, first: str = "", rest: str | None = None, columns: int | 
     return lines
 
 
-def wrapped_list(items: Iterable[str], separator: str, first: str) -> list[str]:
+def wrapped_list(items: Iterable[str], separator: str, first: str, columns: int | None = None) -> list[str]:
     """Join items with a separator such as ",", and return the lines. An item is split only if it fits on no line."""
-    columns = text_columns()
+    columns = columns or text_columns()
     rows: list[str] = []
     for item in items:
         if rows and len(f"{first}{rows[-1]}{separator} {item}{separator}") <= columns:
             rows[-1] += f"{separator} {item}"
         else:
             rows.append(item)
-    return wrapped(f"{separator}\n".join(rows), first)
+    return wrapped(f"{separator}\n".join(rows), first, columns=columns)
 
 
 def abridged(items: Sequence[str], first: str, end: str = "") -> list[str]:

@@ -20,8 +20,8 @@ import pytest
 from raftproof.adapter.findings.saved import read_schedule
 from raftproof.raft import Bounds
 from raftproof.report.counterexample_file import load, narrated, replay
-from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.narration.records import Narration
+from raftproof.report.narration.schedules import narrate_schedule
 from raftproof.report.svg import svg
 from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH

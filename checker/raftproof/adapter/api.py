@@ -15,7 +15,12 @@ from raftproof.adapter.coverage.measurement import measure_coverage
 from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.explore.bounds import fitted, require_capable
 from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
-from raftproof.adapter.findings.reproductions import deviation_symptoms, reproduction_of, violation_symptom
+from raftproof.adapter.findings.reproductions import (
+    deviation_symptoms,
+    find_turning_point,
+    reproduction_of,
+    violation_symptom,
+)
 from raftproof.adapter.findings.saved import SavedSchedule, read_schedule
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
@@ -245,7 +250,7 @@ def replay_schedule(
             run = replay(adapter, saved.schedule)
         except InconclusiveError as error:
             return without_response(adapter, str(error))
-    judgement = judgement_of_replay(run, entries)
+        judgement = judgement_of_replay(run, entries)
     impossible = len({event.number for event in saved.events} - {event.number for event in run.cluster.events})
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
@@ -262,8 +267,10 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
     symptoms = [
         each for each in dict.fromkeys(deviations) if each.deviation and not is_accepted(each.deviation, baseline)
     ]
-    symptoms += filter(None, [violation_symptom(run)])
-    findings = merge_findings(reproduction_of(run, symptom, REPLAY) for symptom in symptoms)
+    reproductions = [reproduction_of(run, symptom, REPLAY) for symptom in symptoms]
+    if ending := violation_symptom(run):
+        reproductions.append(reproduction_of(run, ending, REPLAY, find_turning_point(run)))
+    findings = merge_findings(reproductions)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(
         subject=f"{cluster.implementation} (replay)",

@@ -48,8 +48,10 @@ class DriftingClocks:
 
 
 def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
-    """Return the timer that has fired in the step of a tick, or None if the step shows none."""
+    """Return the timer that has fired in the step of a tick or a timer, or None if the step shows none."""
     after = step.state
+    if step.failed_call is not None:
+        return None
     if before.role == "leader":
         if after.role != "leader":
             return "check_quorum"

@@ -21,6 +21,7 @@ from raftproof.adapter.protocol import (
     EventKind,
     OptionalKind,
     PauseKind,
+    StackFrame,
     StoppedError,
     ask_adapter,
     begin_run,
@@ -115,11 +116,13 @@ class AdapterCluster:
         start: The steps that the servers took when the run began.
         executed: The events that have been executed, with their results.
         steps: All reported steps.
+        step_deviations: The false guards of the steps that have any, by the step's position in `steps`.
         requests: All requests to the adapter.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
         promises: The optional duties that the adapter has promised for this run.
         duties: Checks and counts what the servers must do. Each neglect is also among the deviations of its event.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
+        traceback: If the last response was a failure, its traceback.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
     """
 
@@ -158,9 +161,11 @@ class AdapterCluster:
         self.changes = 0
         self.executed: list[Executed] = []
         self.steps: list[TraceStep] = []
+        self.step_deviations: dict[int, Sequence[Deviation]] = {}
         self.requests = [setup.request()]
         self.unsupported: dict[str, str] = {}
         self.violation: Violation | None = None
+        self.traceback: tuple[StackFrame, ...] = ()
         self.abandoned_because = ""
         self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
         self._first_configuration = TraceConfiguration(frozenset(setup.members))
@@ -323,8 +328,10 @@ class AdapterCluster:
 
     def _ask(self, event: ClusterEvent, message: Message | None) -> None:
         """Send the last request to the adapter, and handle each of the three kinds of response."""
+        self.traceback = ()
         response = ask_adapter(self.adapter, self.requests[-1])
         if response.error is not None:
+            self.traceback = response.traceback
             raise StoppedError(response.error)
         if response.steps is None:
             self.unsupported[event.do] = response.unsupported or ""
@@ -412,7 +419,7 @@ class AdapterCluster:
                 if step.server not in self.logs:
                     raise MalformedStepError(f"unknown server {step.server!r}")
                 self.messages.send(event.number, step.sends)
-                timer = infer_timer(step, self.states[step.server]) if event.do == "tick" else None
+                timer = infer_timer(step, self.states[step.server]) if event.do == "tick" or step.timer else None
                 self._judge(replace(step, event=timer) if timer else step, executed)
                 self._update(step)
         except MalformedStepError as error:
@@ -427,8 +434,9 @@ class AdapterCluster:
             try:
                 self.violation = self.validator.step(step)
             finally:  # a deviation may also leave the state unknown
-                if self.validator.deviations:
-                    executed.deviations.extend(self.validator.step_deviations)
+                if self.validator.deviations and (deviations := self.validator.step_deviations):
+                    executed.deviations.extend(deviations)
+                    self.step_deviations[len(self.steps) - 1] = deviations
 
     def _update(self, step: TraceStep) -> None:
         server = step.server

@@ -1,7 +1,7 @@
 """Describe events and steps in English, for the schedules shown in reports."""
 
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import get_args
 
 from raftproof.adapter.protocol import ClusterEvent, EventKind
@@ -30,6 +30,7 @@ EVENT_WORDS: Mapping[EventKind, str] = {
     "check_quorum": "has not heard from a quorum",
     "apply": "lets its state machine advance",
     "tick": "ticks",
+    "unreachable": "loses its connection to",
     "deliver": "receives",
     "crash": "crashes",
     "restart": "restarts",
@@ -59,13 +60,25 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
         text += f" remove {member}" if event.to == "removed" else f" make {member} a {event.to}"
     elif event.do == "change_voters":
         text += f" add {in_braces(frozenset(event.add))} and remove {in_braces(frozenset(event.remove))}"
-    elif event.do == "transfer":
+    elif event.do in ("transfer", "unreachable"):
         text += f" {member}"
     if event.hears_leader:
         text += ", just after hearing from a leader"
     if event.crash_after is not None:
         text += f", and crashes after {counted(event.crash_after, 'effect')}"
     return text
+
+
+def describe_step(step: TraceStep) -> str:
+    """Return the input of a step as the rest of a sentence that begins with its server."""
+    if step.failed_call:
+        ending = "time out" if step.timer else "fail"
+        return f"sees its call {step.failed_call.content_text()} to server {step.failed_call.to} {ending}"
+    if step.message:
+        return f"receives {step.message.content_text()} from server {step.message.sender}"
+    if step.event == "other" and step.timer:
+        return "has a timer expire"
+    return {"timeout": EVENT_WORDS["timeout"], "start": EVENT_WORDS["restart"]}.get(step.event, EVENTS[step.event])
 
 
 def describe_result(step: TraceStep, before: TraceState | None = None) -> str:
@@ -138,14 +151,6 @@ def entry_in_words(entry: TracedEntry) -> str:
         return f"the configuration {entry.configuration} of term {entry.term}"
     content = f"the command {short_data(entry.data)}" if entry.data else "a no-op"
     return f"{content} of term {entry.term}"
-
-
-def entries_text(entries: Sequence[TracedEntry]) -> str:
-    """Return entries as term:data, or as term:members."""
-    texts = [f"{entry.term}:{entry.configuration or short_data(entry.data or '-')}" for entry in entries]
-    if len(texts) > MAX_SHOWN_ENTRIES:
-        texts[1 : 2 - MAX_SHOWN_ENTRIES] = ["..."]
-    return f"[{' '.join(texts)}]"
 
 
 def short_data(data: str) -> str:

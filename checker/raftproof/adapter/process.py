@@ -84,7 +84,8 @@ class AdapterProcess:
         self._next_memory_check = 0.0
         pipe = subprocess.PIPE
         program = self._words[0]
-        environment = self.recording.prepare_process() if self.recording else None
+        # With Python's random hashes, a library would iterate over a set of peers in another order in each process.
+        environment = {"PYTHONHASHSEED": "0", **(self.recording.prepare_process() if self.recording else os.environ)}
         try:  # in its own session, so that its children can be killed too
             process = subprocess.Popen(
                 self._words, stdin=pipe, stdout=pipe, stderr=pipe, env=environment, start_new_session=True

@@ -1,6 +1,7 @@
 """The protocol between raftproof and an adapter; docs/reference/adapter-protocol.md describes it."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from pathlib import PurePath
 from typing import Annotated, Any, Literal, NamedTuple, Protocol
 
 import msgspec
@@ -10,7 +11,7 @@ from raftproof.model import Network
 from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep, WriteEvent
 from raftproof.wording import counted
 
-OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters", "apply", "tick"]
+OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters", "apply", "tick", "unreachable"]
 """The requests that an adapter gets only if it has declared them."""
 
 PauseKind = Literal["pause", "resume"]
@@ -149,7 +150,8 @@ class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
     data: str | None = None
     """The value of a proposal or the name of a read, if a script has chosen it."""
 
-    # A change makes `member` a voter or a learner, or removes it. A transfer is to `member`.
+    # A change makes `member` a voter or a learner, or removes it. A transfer is to `member`, and "unreachable"
+    # fails the calls to `member`.
     member: str | None = None
     to: Membership | None = None
 
@@ -190,9 +192,30 @@ class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
                 return {"member": self.member, "to": self.to}
             case "change_voters":
                 return {"add": list(self.add), "remove": list(self.remove)}
-            case "transfer":
+            case "transfer" | "unreachable":
                 return {"member": self.member}
         return {}
+
+
+class StackFrame(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A line of the traceback of a failure. `code` is its source text, if the kit can read it."""
+
+    file: str
+    line: int = 0
+    function: str = ""
+    code: str = ""
+    in_adapter: bool = False
+
+    @property
+    def place(self) -> str:
+        return f"{PurePath(self.file).name}:{self.line}"
+
+
+def failure_text(error: str, traceback: Sequence[StackFrame]) -> str:
+    """Return the text of a failure, followed by where it was raised."""
+    if not traceback:
+        return error
+    return f"{error} (raised in the {'adapter' if traceback[-1].in_adapter else 'library'}, at {traceback[-1].place})"
 
 
 class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -204,6 +227,8 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
 
     steps: tuple[TraceStep, ...] | None = None
     error: str | None = None
+    traceback: tuple[StackFrame, ...] = ()
+    """For an error: the calls that led to it, the outermost first."""
     unsupported: str | None = None
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
@@ -291,7 +316,8 @@ def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
     if response.unsupported is not None:
         raise UnsupportedSetupError(adapter.name, str(setup), response.unsupported)
     if response.header is None:
-        raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {response.error}")
+        failure = failure_text(response.error or "", response.traceback)
+        raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {failure}")
     for name, mode in MODES.items():
         if getattr(setup.options, name) and mode.capability not in response.can:
             raise UnsupportedSetupError(adapter.name, mode.title, f'expected "{mode.capability}" in "can"')

@@ -20,6 +20,7 @@ from raftproof.adapter.protocol import (
     EventKind,
     StoppedError,
     ask_adapter,
+    failure_text,
 )
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
@@ -56,7 +57,8 @@ class CheckedCluster(AdapterCluster):
         if self.violation is not None:
             last = self.executed[-1]
             where = describe_event(last.event, last.message)
-            raise WrongAnswerError(f"{where}: violates {self.violation.rule}: {self.violation.reason}")
+            reason = failure_text(self.violation.reason, self.traceback)
+            raise WrongAnswerError(f"{where}: violates {self.violation.rule}: {reason}")
         if event.do in self.unsupported:
             raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
         return is_executed
@@ -355,6 +357,10 @@ class Question(NamedTuple):
     advice: str
 
 
+WITHOUT_DISK = (
+    """If the library has no disk, set unsupported = {"crash": "the library has no disk"}, and omit "crash_after\""""
+)
+
 QUESTIONS = (
     Question(
         QuestionScripts.begin_again,
@@ -389,7 +395,8 @@ QUESTIONS = (
     Question(
         QuestionScripts.new_leader,
         "Does timeout work after a server has heard a leader?",
-        "advance the server's clock until its election timeout and the leader's lease have expired",
+        "run the whole suite, which shows why a majority elects no leader, and then make sure that timeout "
+        "advances the server's clock until its election timeout and the leader's lease have expired",
     ),
     Question(
         QuestionScripts.truncation,
@@ -409,12 +416,12 @@ QUESTIONS = (
     Question(
         QuestionScripts.durable,
         "Does a restart keep term, vote and log?",
-        "store all three on the server's disk, load them in restart, and connect the new server",
+        "store all three on the server's disk, load them in restart, and connect the new server. " + WITHOUT_DISK,
     ),
     Question(
         QuestionScripts.volatile,
         "Does a crash forget the state in memory?",
-        "delete the server in crash; in restart, create a new one from the disk alone",
+        "delete the server in crash; in restart, create a new one from the disk alone. " + WITHOUT_DISK,
     ),
     Question(
         QuestionScripts.unsynced,

@@ -84,8 +84,12 @@ def suffixes(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
-    """Replace each tick of a run by the request for the timer that it has fired, and leave out the other ticks."""
-    events = (replace(executed.event, do=executed.fired_timer or executed.event.do) for executed in run)
+    """Replace each tick of a run by the requests for its timer and its failed calls, and leave out idle ticks."""
+    events = []
+    for executed in run:
+        calls = [step.failed_call for step in executed.steps if step.failed_call and executed.event.do == "tick"]
+        events += [replace(executed.event, do="unreachable", member=call.to) for call in calls]
+        events.append(replace(executed.event, do=executed.fired_timer or executed.event.do))
     setup = schedule.setup._replace(options=replace(schedule.setup.options, ticks=False))
     return Schedule(setup, tuple(event for event in events if event.do not in ("tick", *PAUSE_EVENTS)), schedule.down)
 

@@ -282,7 +282,8 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
         yield suite.early_end
     yield from errors
     yield from doubts_about_play(suite, judgement.played)
-    for each in judgement.questions:
+    # After one failure, most other questions cannot be asked.
+    for each in [each for each in judgement.questions if each.answer == "no"] or judgement.questions:
         if each.answer in ("no", "not_asked"):
             yield f'the adapter did not pass the self-check question "{each.question}"'
     yield from undecided_explorations(suite, judgement)

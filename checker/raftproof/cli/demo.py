@@ -154,9 +154,9 @@ def judge_faulty_raft() -> Section:
         return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), code)
     found = judgement.findings[0].main
     lines = wrapped("REJECT, as expected: it loses a committed entry, as in the paper's Figure 8", INDENT)
-    for request, deviation in found.causes:
-        cause = deviation_text(deviation.first, f"In step {request}, server {found.server_of(request)}")
+    for step, deviation in found.causes:
+        cause = deviation_text(deviation.first, f"In step {step}, server {found.server_of(step)}")
         lines += wrapped(cause, f"{INDENT}cause   ")
-    effect = f"Step {found.length} violates {found.violation.rule}: {found.violation.reason}."
+    effect = f"Step {len(found.saved.steps)} violates {found.violation.rule}: {found.violation.reason}."
     lines += wrapped(effect, f"{INDENT}effect  ")
     return Section(lines, SUCCESS)

@@ -61,9 +61,9 @@ LAYER_OF_GUARD = {
 
 
 class DeviatingStep(NamedTuple):
-    """A deviation, and the number of its request in a schedule, from 1. The start has the number 0."""
+    """A deviation, and the number of its step in a reproduction, from 1. The start has the number 0."""
 
-    request: int
+    step: int
     deviation: Deviation
 
 

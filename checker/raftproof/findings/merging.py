@@ -8,11 +8,23 @@ from typing import Generic, Protocol, TypeVar, get_args
 from raftproof.findings.causes import DeviatingStep
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FaultClass, Symptom
 from raftproof.judgement import Violation
+from raftspec import properties
 
 MAX_VARIANTS = 8
 
 REQUESTS_PER_CIRCUMSTANCE = 10
 """A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""
+
+MOST_HARMFUL = [
+    properties.STATE_MACHINE_SAFETY.name,
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name,
+    properties.LEADER_COMPLETENESS.name,
+    properties.APPLIED_ENTRIES_STAY.name,
+    properties.ELECTION_SAFETY.name,
+    properties.LINEARIZABLE_READS.name,
+    properties.LOG_MATCHING.name,
+]
+"""The safety violations that lose data or mislead clients, in the order of a report. The others may only lead there."""
 
 
 class AnyReproduction(Protocol):
@@ -110,7 +122,12 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
         elif Finding(each).is_neglect:  # under other circumstances, it may be another bug
             groups[owners[guard]].append(each)
     findings = [finding_of(group, key) for key, group in groups.items()]
-    return sorted(findings, key=lambda each: (severity(each.main)[0], not each.is_unsafe, not each.is_neglect))
+    return sorted(findings, key=rank)
+
+
+def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:
+    harm = MOST_HARMFUL.index(finding.rule) if finding.rule in MOST_HARMFUL else len(MOST_HARMFUL)
+    return severity(finding.main)[0], harm, not finding.is_unsafe, not finding.is_neglect
 
 
 def severity(reproduction: AnyReproduction) -> tuple[int, bool, int, int]:

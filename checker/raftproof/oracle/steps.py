@@ -292,6 +292,9 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     With pending writes, `state` and `log` are those in memory. `disk` is necessary if the disk has changed, and
     `pending` is the number of writes whose end the server has not learned. There are three more events: "sync" (a write
     reaches the disk), "complete" (the server learns that) and "fail" (it learns that its writes have failed).
+
+    Two optional fields only explain a step to its reader: `timer` names the timer that has fired, and `failed_call` is
+    the request of a remote call that has ended without a reply.
     """
 
     server: ServerName
@@ -306,6 +309,8 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     refused: tuple[str, ...] = ()
     disk: TraceDisk | None = None
     pending: Number = 0
+    timer: str | None = None
+    failed_call: Message | None = None
 
     def __str__(self) -> str:
         received = f" {self.message.content_text()} from server {self.message.sender}" if self.message else ""

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from raftproof.engine import Counterexample
 from raftproof.model.properties import RAISED
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
-from raftproof.wording import counted
+from raftproof.wording import counted, server_phrase
 from raftproof.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 
 LOG_LEGEND = "log entries are shown as term:command"
@@ -35,9 +35,8 @@ def violation_text(violated: str, narration: Narration, details: bool = False, i
         fields = narration.start[0].fields or {}
         lines += wrapped_list([f"{name} = {value}" for name, value in fields.items()], ";", "  initially: ")
     lines += step_lines(narration, details)
-    servers = list(_server_lines(narration))
-    if servers:
-        lines += ["", f"At the end ({LOG_LEGEND}):", *servers]
+    if servers := list(server_lines(narration)):
+        lines += ["", *servers]
     if narration.steps and not is_lasso and narration.explanation:
         lines += wrapped(narration.explanation, f"Step {length}: ")
     else:
@@ -52,7 +51,7 @@ def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:
     yield from wrapped(narration.title + (":" if narration.steps else "."))
     if narration.steps:
         yield from step_lines(narration, details)
-        yield from ["", f"After step {len(narration.steps)} ({LOG_LEGEND}):", *_server_lines(narration)]
+        yield from ["", *server_lines(narration, f"After step {len(narration.steps)}")]
     for line in (narration.explanation, *narration.stuck_run):
         if not line.startswith(" "):
             yield ""
@@ -62,25 +61,54 @@ def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:
 
 
 def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
-    """Yield the numbered steps with their faults."""
-    for number, step in enumerate(narration.steps, 1):
-        sentence = narration.sentence(step)
+    """Yield the numbered steps with their faults. The caller explains the violation in the last step."""
+    for position, step in enumerate(narration.steps, 1):
         if step.heading and step.repeats and step.state.fields is not None:
             yield f"  {step.heading}:"
-        prefix = f"{number:3}. "
-        if step.state.fields is not None:  # an own model: its sentence is only the input
-            yield from _input_and_changes(prefix, sentence, step)
-        else:
-            yield from wrapped(sentence, prefix)
-            if details or _is_at_fault(number, narration):
-                if not step.text.startswith(step.input):
-                    yield from wrapped(f"because it {step.input}", DETAIL_INDENT, DETAIL_INDENT + "  ")
-                yield from wrapped_list(step.changes, ";", DETAIL_INDENT)
-        for effect in step.effects:
-            yield from wrapped(effect, DETAIL_INDENT, DETAIL_INDENT + "  ")
-        is_last = number == len(narration.steps)
-        for note in step.notes[1:] if is_last else step.notes:  # the violation itself is explained below the steps
+        yield from _lines_of_step(narration, position, details or _is_at_fault(position, narration))
+        for note in step.notes[1:] if position == len(narration.steps) else step.notes:
             yield from wrapped(_note_text(note, narration), f"{DETAIL_INDENT}✗ ")
+
+
+def story_lines(narration: Narration, max_steps: int, columns: int, is_brief: bool) -> Iterator[str]:
+    """Yield the steps of a finding. A long story keeps its faulty steps, and its steps around each heading and the end.
+
+    A brief story only names the faults of a step, and omits its exact input.
+    """
+    steps = narration.steps
+    landmarks = [at for at, step in enumerate(steps) if step.notes or step.heading] + [len(steps) - 1]
+
+    def distance(position: int) -> float:
+        nearest = min(abs(position - landmark) for landmark in landmarks)
+        return nearest / 4 if steps[position].is_key else nearest
+
+    shown = set(sorted(range(len(steps)), key=distance)[:max_steps]) | set(landmarks)
+    previous = 0
+    for position, step in enumerate(steps, 1):
+        if position - 1 not in shown:
+            continue
+        if (number := narration.skipped + position) > previous + 1:
+            yield f"     ... {counted(number - previous - 1, 'step')}, which the page of --save shows"
+        previous = number
+        yield from wrapped(step.heading and f"{step.heading}:", "  ", columns=columns)
+        yield from _lines_of_step(narration, position, bool(step.notes) and not is_brief, columns)
+        for note in step.notes:
+            text = note.title if is_brief or note.property else f"{note.title}: {note.text}"
+            yield from wrapped(text, f"{DETAIL_INDENT}✗ ", columns=columns)
+
+
+def _lines_of_step(narration: Narration, position: int, details: bool, columns: int | None = None) -> Iterator[str]:
+    step = narration.steps[position - 1]
+    sentence, prefix = narration.sentence(step), f"{narration.skipped + position:3}. "
+    if step.state.fields is not None:  # an own model: its sentence is only the input
+        yield from _input_and_changes(prefix, sentence, step)
+    else:
+        yield from wrapped(sentence, prefix, columns=columns)
+        if details and not step.text.startswith(step.input):
+            yield from wrapped(f"because it {step.input}", DETAIL_INDENT, DETAIL_INDENT + "  ", columns)
+        yield from wrapped_list(step.changes if details else (), ";", DETAIL_INDENT, columns)
+    for effect in step.effects:
+        yield from wrapped(effect, DETAIL_INDENT, DETAIL_INDENT + "  ", columns)
 
 
 def _is_at_fault(number: int, narration: Narration) -> bool:
@@ -107,19 +135,24 @@ def _note_text(note: Note, narration: Narration) -> str:
     return note.title if is_told_below or not note.text else f"{note.title}: {note.text}"
 
 
-def _server_lines(narration: Narration) -> Iterator[str]:
+def server_lines(narration: Narration, moment: str = "At the end", columns: int | None = None) -> Iterator[str]:
     """Yield a table of the Raft servers after the last step; nothing for other processes."""
     states = narration.final_states()
     if any(state.fields is not None for state in states):
         return
+    has_terms = any(entry.term for state in states for entry in state.log)
+    yield f"{moment} ({LOG_LEGEND}):" if has_terms or not any(state.log for state in states) else f"{moment}:"
     role_width = max(len(state.role) for state in states)
     for name, state in zip(narration.lanes, states, strict=True):
-        prefix = f"  {name}  {state.role:{role_width}}  term {state.term}  commit {state.commit}  log "
-        yield from wrapped(_log_text(state), prefix)
+        prefix = f"  {server_phrase(name)}  {state.role:{role_width}}  term {state.term}  commit {state.commit}  log "
+        yield from wrapped(_log_text(state), prefix, columns=columns)
 
 
 def _log_text(state: ShownState) -> str:
-    entries = " ".join(f"{entry.term}:{entry.command}" for entry in state.log)
+    """Return a log. The term 0 stands for an unknown term."""
+    entries = " ".join(f"{entry.term}:{entry.command}" if entry.term else entry.command for entry in state.log)
+    if state.offset and not state.has_snapshot:
+        return f"[... {entries}], up to entry {state.last}"
     return f"[{entries}], snapshot up to entry {state.offset}" if state.offset else f"[{entries}]"
 
 

@@ -21,7 +21,7 @@ from raftproof.threads.monitor import RunViolation, violations_in
 from raftproof.threads.program import Program, SimulatedRun
 from raftproof.threads.schedules import MILLISECOND, RECOVERY_TIME, FaultSchedule
 from raftproof.threads.shrinking import FaultShrinker
-from raftproof.threads.timeline import shown_moments
+from raftproof.threads.timeline import OF_THE_NETWORK, shown_moments
 
 FORMAT = FileKind.THREADS_SCHEDULE.format
 
@@ -102,7 +102,12 @@ class RunReproduction:
 
     @property
     def violation(self) -> Violation:
-        return Violation(f"event {self.length}", self.found_by, self.symptom.rule, self.found.reason)
+        return Violation(
+            f"step {sum(each.event.kind not in OF_THE_NETWORK for each in self.timeline)}",
+            self.found_by,
+            self.symptom.rule,
+            self.found.reason,
+        )
 
     @property
     def unmet_goal(self) -> str:

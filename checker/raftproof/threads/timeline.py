@@ -36,11 +36,19 @@ def shown_moments(
     # A reply means little without its request. Without the state, the last reply is the best hint at a commit.
     replies = [*causes, *(last_reply(moments, witness) for witness in witnesses if not is_readable)]
     calls = {reply.call for reply in replies if reply and reply.event.kind == "return"}
+    chosen |= set() if is_readable else set(proposals_of(moments, witnesses))
     shown = [each for each in moments if each in chosen or each.call in calls]
     # A lost write is about all disks. Without the state, the chains of messages that matter are unknown.
     if is_readable and violation.symptom.rule != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
         shown = causal_past(shown, [*witnesses, *causes])
     return summarized(with_timeouts(shown, moments), {*witnesses, *causes}, moments)
+
+
+def proposals_of(moments: Sequence[ServerMoment], witnesses: Sequence[ServerMoment]) -> Iterator[ServerMoment]:
+    """Yield the proposals of the commands that the witnesses apply, unless a server is known to have accepted them."""
+    accepted = {each.event.command for each in moments if each.event.kind == "promise"}
+    commands = {each.event.command for each in witnesses if each.event.kind == "apply"} - accepted
+    return (each for each in moments if each.event.kind == "propose" and each.event.command in commands)
 
 
 def notable(moments: Sequence[ServerMoment], is_readable: bool) -> Iterator[ServerMoment]:

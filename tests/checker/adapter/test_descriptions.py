@@ -9,7 +9,7 @@ from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.replay import FinishedRun
 from raftproof.oracle import steps as msg
 from raftproof.report.findings.adapters import adapter_report
-from raftproof.report.findings.text import SHOWN_FIRST, SHOWN_LAST, schedule_lines
+from raftproof.report.findings.text import BRIEF_STEPS, FULL_STEPS, report_text
 from tests.checker.adapter.adapters import lying
 
 
@@ -32,7 +32,9 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
         run.execute_at("timeout", "1")
     run.execute_at("crash", "1")
     run.execute_at("restart", "1")
-    shown = adapter_report(judgement_of_replay(FinishedRun(run), ())).findings[0].main
-    numbers = re.findall(r"^ *(\d+)\. ", "\n".join(schedule_lines(shown, columns=80)), re.MULTILINE)
-    assert list(map(int, numbers)) == [*range(1, SHOWN_FIRST + 1), *range(101 - SHOWN_LAST, 101)]
-    assert shown.found.length == 100
+    report = adapter_report(judgement_of_replay(FinishedRun(run), ()))
+    for is_brief, shown in ((True, BRIEF_STEPS), (False, FULL_STEPS)):
+        text = report_text(report, is_brief=is_brief)
+        assert list(map(int, re.findall(r"^ *(\d+)\. server", text, re.MULTILINE))) == [*range(101 - shown, 101)]
+        assert f"... {100 - shown} steps" in text
+    assert len(report.findings[0].main.sentences) == 100

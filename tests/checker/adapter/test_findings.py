@@ -93,9 +93,7 @@ def found(kind: FaultClass, rule: str, guards: str = "", detail: str = "", needs
     """Return a reproduction with a guard, and a circumstance, for each character."""
     violation = Violation("", "", rule, "")
     causes = tuple(DeviatingStep(1, Deviation(violation, guard, is_unsafe=True)) for guard in guards)
-    return Reproduction(
-        Symptom(kind, rule, detail), violation, causes, tuple(needs), two_leaders(), (), None, frozenset(), (), "", 0
-    )
+    return Reproduction(Symptom(kind, rule, detail), violation, causes, tuple(needs), two_leaders(), frozenset(), "")
 
 
 GROUPS = {

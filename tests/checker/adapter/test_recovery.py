@@ -22,7 +22,7 @@ from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.kit import Cluster, Host
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
-from raftproof.report.narration.recordings import narrate_schedule
+from raftproof.report.narration.schedules import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, reproduce, responding, sampled, schedule_of
 
 Script = Callable[[ScriptedCluster], object]
@@ -208,12 +208,9 @@ def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) 
     write_schedule(saved, file)
     judgement = replay_schedule(adapter, file)
     assert judgement.findings[0].main.saved == saved
-    assert (
-        "AppendEntriesResponse(term 1, success False"
-        in report_text(adapter_report(judgement)).partition("This repeats:")[2]
-    )
+    assert "gets a refusal from server" in report_text(adapter_report(judgement)).partition("These steps repeat:")[2]
     loop = [step for step in narrate_schedule(saved).steps if step.repeats]
-    assert 0 < len(loop) == len(saved.trace) - saved.loop_start
+    assert 0 < len(loop) == len(saved.steps) - saved.loop_start
     assert "These steps repeat" in loop[0].heading
     assert replay_schedule(ReferenceAdapter(), file).is_accepted
 

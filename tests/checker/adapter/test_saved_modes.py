@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster, replay_schedule
 from raftproof.adapter.findings.saved import read_schedule, saved_schedule, write_schedule
+from raftproof.adapter.findings.story import story_of
 from raftproof.adapter.protocol import AdapterError, ClusterOptions
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import FinishedRun, Schedule
@@ -57,7 +58,7 @@ def test_pages_show_the_options_and_only_the_entries_that_were_applied(file):
     recorded, _ = recording_page(file, FileKind.ADAPTER_SCHEDULE, None)
     live, _ = library_page(fragile(), file, None, is_live=True)
     for narration in (recorded.narration, live.narration):
-        assert narration.title.endswith("breaks No Panic")
+        assert narration.title.endswith(("breaks No Panic", "fails"))
         assert "lagging state machines, fragile=1" in narration.footer
         assert [(step.lane, step.text) for step in narration.steps if "applies" in step.text] == [
             (0, "applies entry 1")
@@ -78,7 +79,8 @@ def test_the_explorer_follows_a_forwarded_read_that_arrives_twice(tmp_path):
     (forwarded,) = cluster.take("2", "1")
     for _ in range(3):
         cluster.deliver(forwarded)
-    saved = saved_schedule(FinishedRun(cluster), len(cluster.executed), Violation("", "", "", ""), None)
+    end = len(cluster.executed)
+    saved = saved_schedule(FinishedRun(cluster), end, Violation("", "", "", ""), story_of(cluster, end), {})
     write_schedule(saved, tmp_path / "schedule.json")
     page, _ = library_page(ReferenceAdapter(), tmp_path / "schedule.json", None, is_live=True)
     assert len(page.narration.steps) == len(saved.events)

@@ -140,7 +140,7 @@ def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
     assert judgement.verdict == "inconclusive"
     first = next(row.text for row in adapter_facts(judgement) if row.label == "failed")
     assert first.startswith(question.text)
-    assert first.endswith(question.advice)
+    assert first.endswith(f"{question.advice}.")
 
 
 @pytest.mark.parametrize("fault", ["forget-vote", "forget-term", "lose-entry-on-restart"])

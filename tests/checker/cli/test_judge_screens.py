@@ -106,7 +106,7 @@ def test_findings_end_with_their_verdict_and_junit_ignores_the_terminal(monkeypa
     monkeypatch.setenv("COLUMNS", str(COLUMNS))
     text = report_text(report, is_brief=True)
     assert too_wide(text) == []
-    assert "Findings:\n  1. State Machine Safety is violated\n\nREJECT: " in text
+    assert "\n\n1. State Machine Safety is violated\n" in text
     assert last_paragraph(text).startswith("REJECT")
     assert junit_report(report) == wide
 

@@ -41,7 +41,7 @@ def hostile() -> AdapterJudgement:
 def test_the_page_escapes_the_texts_of_a_library() -> None:
     page = report_page(adapter_report(hostile()))
     assert "&lt;script&gt;alert(1)" in page
-    assert re.findall(r"<script|<img|\x00|\x1b", page) == []
+    assert re.findall(r"<script|<img|\x00|\x1b", page) == ["<script"] * 2  # the page's own data and code
 
 
 def test_the_text_has_no_control_characters_of_a_library() -> None:
@@ -80,7 +80,7 @@ def test_json_names_the_cause_and_the_saved_file(tmp_path: Path) -> None:
     (found,) = finding["reproductions"]
     assert (document["verdict"], finding["kind"], found["rule"]) == ("reject", "safety", "Election Safety")
     assert [cause["guard"] for cause in found["causes"]] == ["lead-without-a-quorum"]
-    assert "leader" in found["requests"][found["causes"][0]["request"] - 1]
+    assert "leader" in found["steps"][str(found["causes"][0]["step"])]
     assert json.loads((tmp_path / found["file"]).read_text(encoding="utf-8"))["events"] == found["events"]
     page = (tmp_path / "report.html").read_text(encoding="utf-8")
     assert f'href="{found["file"]}"' in page
@@ -115,9 +115,9 @@ def test_entries_that_differ_only_in_their_data_look_different(prefix: str) -> N
     adapter = Changed(change_the_data)
     judgement = replayed(adapter, schedule_of(send_a_write, adapter))
     assert judgement.violation.rule == "Log Matching"
-    first, second, _ = (line.partition(" log ")[2] for line in judgement.findings[0].main.end)
+    end = " ".join(report_text(adapter_report(judgement)).partition("At the end")[2].split())
+    first, second, _ = re.findall(r"log (\[.*?\])", end)
     assert first != second
-    assert first in report_text(adapter_report(judgement)).partition("At the end")[2]
 
 
 def test_junit_names_do_not_depend_on_punctuation() -> None:

@@ -24,8 +24,8 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
     page = explorer.page(way.address)
     assert [step.text for step in page.narration.steps] == [
         "starts an election for term 1",
-        "votes for 2 in term 1",
-        "becomes leader of term 1 after a vote from 1",
+        "votes for server 2 in term 1",
+        "becomes leader of term 1 after a vote from server 1",
     ]
     assert page.options
     none = find(explorer, "", "two leaders")

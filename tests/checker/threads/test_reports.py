@@ -42,20 +42,20 @@ def report_of(events: list[RunEvent]) -> FindingsReport:
 
 
 def test_the_tutorial_shows_this_finding() -> None:
-    text = report_text(report_of(recorded_events()))
+    text = report_text(report_of(recorded_events()), is_brief=True)
     tutorial = (ROOT / "docs/tutorials/lab.md").read_text()
-    assert text[text.index("   Only the RPCs") : text.index("   At the end")] in tutorial
-    assert " ".join(text[text.index("   rule") : text.index("   Only the RPCs")].split()) in " ".join(tutorial.split())
+    assert text[text.index("  Only the RPCs") : text.index("  At the end")] in tutorial
+    assert " ".join(text[text.index("   rule") : text.index("  Only the RPCs")].split()) in " ".join(tutorial.split())
 
 
 def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:
     report = report_of(recorded_events())
     save_report(report, tmp_path)
-    assert "Raft forbids this: commit-of-old-terms" in (tmp_path / "report.html").read_text()
+    assert "Raft forbids this (commit-of-old-terms)" in (tmp_path / "report.html").read_text()
     assert read_saved_run(tmp_path / "finding-1-state-machine-safety.json") == read_saved_run(SCHEDULE)
     (found,) = json.loads(msgspec.json.encode(report_document(report)["details"]))["findings"][0]["reproductions"]
     (cause,) = found["causes"]
-    assert "s0 commits entry 1" in found["events"][cause["event"] - 1]
+    assert "s0 commits entry 1" in found["steps"][str(cause["step"])]
     assert ElementTree.fromstring(junit_report(report))[0].get("failures") == "2"
 
 

@@ -59,18 +59,21 @@ class RunHistory:
 
     Attributes:
         can: The capabilities that the adapter has declared for the run.
+        makes_calls: Whether the library's messages are remote calls and their replies.
         clock: The library's timers, in a run with ticks.
         views: Each server after its last event.
         down: The servers that are crashed, or may have stopped after a failed write.
         started: For each server, the position of the event in which it has last started.
         campaigned: For each server, the position of the last turn in which it may have begun a campaign.
-        timed_out: For each server, the position of the last request that has let an election timeout pass.
+        timed_out: For each server, the position of the last request that has let an election timeout pass, or
+            has ended a call.
         settled: The names of the reads that were answered or refused.
         has_transfers: Whether any server was asked for a transfer.
     """
 
     def __init__(self, options: ClusterOptions, can: Collection[str], clock: DeclaredClock | None) -> None:
         self.can = can
+        self.makes_calls = "unreachable" in can
         self.options = options
         self.clock = clock if options.ticks else None
         self.views: dict[str, ReportedServer] = {}

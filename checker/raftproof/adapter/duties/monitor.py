@@ -144,12 +144,13 @@ class DutyMonitor:
     def _begin_turn(self, event: ClusterEvent, message: msg.Message | None, steps: Sequence[msg.TraceStep]) -> Turn:
         server, history = event.server, self.history
         history.has_transfers |= event.do == "transfer"
-        if event.do in ("timeout", "check_quorum"):
+        if event.do in ("timeout", "check_quorum") or any(step.failed_call for step in steps):
             history.timed_out[server] = self._position
         view, memory = history.views[server], self._memories[server]
         received = history.record_of(message) if message else None
         # A transport with connections drops the messages that were sent before their receiver started.
         is_dropped = received is not None and received.at.position < history.started[server]
+        is_dropped |= received is not None and not steps and history.makes_calls  # a reply after its call has ended
         is_stopped = server in history.down or server in self._removed or not (steps or view.is_member(server))
         is_unknown_leader = view.role == "leader" and memory.leadership is None  # a sole voter may start as one
         has_arrived = not (is_dropped or is_stopped or is_unknown_leader)

@@ -88,6 +88,8 @@ def send_heartbeats(turn: Turn) -> Iterator[Due]:
             is_overdue = turn.at.tick - link.last_sent.tick == clock.min_election_ticks
         else:
             is_overdue = link.silent_heartbeats >= SILENT_HEARTBEATS
+        if turn.history.makes_calls and not (link.answered and link.answered.position > link.last_sent.position):
+            is_overdue = False  # it may be waiting for its last call to end, or backing off after a failure
         is_sent = peer in turn.replicates_to
         if is_sent or (is_overdue and peer not in turn.history.down and turn.after.is_member(peer)):
             yield Due(is_sent, peer, link.last_sent.position)
@@ -104,7 +106,8 @@ def keep_leading(turn: Turn) -> Iterator[Due]:
     leadership = turn.leadership
     has_newer_term = leadership.may_know_newer_term or (turn.received and turn.message.term > turn.before.term)
     may_transfer = leadership.was_asked_to_transfer or turn.transfer_targets
-    is_asked = may_transfer or turn.input in ("timeout", "check_quorum") or turn.event.member == turn.server
+    is_asked = may_transfer or turn.input in ("timeout", "check_quorum", "unreachable")
+    is_asked = is_asked or turn.event.member == turn.server
     if has_newer_term or is_asked or not turn.is_steady_voter(turn.server):
         return
     answered = leadership.answered_by_quorum(turn)

@@ -4,6 +4,7 @@ The classes here compare by identity, and each value has exactly one object, bec
 times.
 """
 
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -33,13 +34,16 @@ class RunResult(msgspec.Struct, forbid_unknown_fields=True):
     hash: str | None = None
     dump: Any = None
     error: str | None = None
+    traceback: Any = None
     unsupported: str | None = None
 
 
 class RunResponse(msgspec.Struct, forbid_unknown_fields=True):
-    """The response to the request "run"."""
+    """The response to the request "run". It has an `error` instead of results if the adapter cannot hash a state."""
 
-    results: list[RunResult]
+    results: list[RunResult] = []
+    error: str | None = None
+    traceback: Any = None
 
 
 @dataclass(eq=False, slots=True)
@@ -107,6 +111,10 @@ class StepLimitError(Exception):
     """The search has asked the library for as many steps as it may."""
 
 
+class TimeLimitError(StepLimitError):
+    """The time for the exploration is over."""
+
+
 class Library:
     """The states that an adapter has shown since its response `begun` to "begin".
 
@@ -115,6 +123,7 @@ class Library:
     Attributes:
         calls: The number of moves that the search has asked for.
         max_calls: Beyond it, `outcome` raises StepLimitError.
+        deadline: After this `time.time()`, every request to the adapter raises TimeLimitError instead.
         unsupported: The kinds of requests that the adapter does not support, with its reasons.
         on_new_state: Is called with each new state.
     """
@@ -130,6 +139,7 @@ class Library:
         self.states: dict[tuple[str, str], LibraryState] = {}
         self.calls = 0
         self.max_calls: int | None = None
+        self.deadline: float | None = None
         self.unsupported: dict[str, str] = {}
         self.on_new_state: Callable[[LibraryState], None] = lambda _: None
         self._reports: dict[bytes, ReportedSteps] = {}
@@ -213,6 +223,8 @@ class Library:
     def _run(
         self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput], **more: Any
     ) -> list[RunResult]:
+        if self.deadline is not None and time.time() > self.deadline:
+            raise TimeLimitError
         inputs = [request for move in moves for request in move.requests]
         earlier = [request for move in history for request in move.requests]
         request = {"do": "run", "server": server, "history": earlier, "inputs": inputs, **more}
@@ -221,7 +233,10 @@ class Library:
         except StoppedError as error:
             raise AdapterError(f'{error}; if the library fails, expected a result with "error"') from error
         try:
-            results = msgspec.convert(said, RunResponse).results
+            response = msgspec.convert(said, RunResponse)
+            if response.error is not None:
+                raise AdapterError(f"{self._adapter.name} cannot hash its state: {response.error}")
+            results = response.results
             fault = fault_of(results, len(inputs))
         except (msgspec.ValidationError, RecursionError) as error:
             fault = str(error)

@@ -1,5 +1,6 @@
 """Run one exploration of a library: search, audit the state hashes, and replay any counterexamples."""
 
+import time
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -10,7 +11,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.audit import MIN_AUDITED, audit, replay_new_state, verify
 from raftproof.adapter.explore.behaviours import events_of, library_inputs, novel_behaviours, transitions_of
 from raftproof.adapter.explore.dumps import growing_fields, multiplying_fields
-from raftproof.adapter.explore.library import Library, StepLimitError, UnsoundHashError
+from raftproof.adapter.explore.library import Library, StepLimitError, TimeLimitError, UnsoundHashError
 from raftproof.adapter.explore.process import EndlessStateError, LibrarySteps
 from raftproof.adapter.explore.system import library_properties, library_system, node_of
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup, begin_run
@@ -29,6 +30,8 @@ from raftproof.raft.bounds import Bounds
 from raftspec import properties
 
 Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash"]
+
+OUT_OF_TIME = "the time limit was reached"
 
 MAX_FURTHER_STEPS = 1_000
 """For the behaviours of an exploration that has ended at its limit."""
@@ -76,6 +79,7 @@ class LibraryExploration:
         known_guards: The false guards that need no counterexample.
         must_reach: The reachability properties without which it is vacuous; by default, all.
         max_steps: The most distinct steps that the library may execute. The audit then only repeats as many.
+        deadline: The `time.time()` at which the exploration ends, even within its audit.
 
     Attributes:
         runs: The counterexamples, as a whole cluster has repeated them. Also valid after an error.
@@ -88,7 +92,9 @@ class LibraryExploration:
         known_guards: Collection[str] = (),
         must_reach: Collection[str] | None = None,
         max_steps: int | None = None,
+        deadline: float | None = None,
     ) -> None:
+        self._deadline = deadline
         self.runs: list[FinishedRun] = []
         self._adapter = adapter
         self._bounds = bounds
@@ -103,6 +109,7 @@ class LibraryExploration:
         self._setup = ClusterSetup(options=options, network=bounds.network).resized(bounds.servers, bounds.spares)
         self._growing_fields: tuple[str, ...] | None = None
         self._model_violation = ""
+        self._states = 0
         self._begin()
 
     def _begin(self) -> None:
@@ -110,6 +117,7 @@ class LibraryExploration:
         self._library = Library(self._adapter, begin_run(self._adapter, self._setup), self._setup.servers)
         self._library.on_new_state = partial(replay_new_state, self._library)
         self._library.max_calls = self._max_steps
+        self._library.deadline = self._deadline
         self._steps = self._new_steps()
 
     def _new_steps(self) -> LibrarySteps:
@@ -121,6 +129,8 @@ class LibraryExploration:
         summary = ExplorationSummary(name, self._bounds)
         try:
             summary = self._search_to_the_end(summary, options)
+        except TimeLimitError:
+            summary = replace(summary, states=self._states, ending="limit", reason=OUT_OF_TIME)
         except UnsoundHashError as error:
             summary = replace(summary, ending="unsound hash", reason=error.summary, explanation=error.lines)
         except MalformedStepError as error:
@@ -136,6 +146,7 @@ class LibraryExploration:
     def _search_to_the_end(self, summary: ExplorationSummary, options: dict[str, Any]) -> ExplorationSummary:
         while True:
             result = self._search(options)
+            self._states = result.states
             summary = replace(summary, states=result.states)
             failure = self._steps.failure
             if isinstance(failure, EndlessStateError):
@@ -152,6 +163,8 @@ class LibraryExploration:
 
     def _search(self, options: dict[str, Any]) -> Result:
         options = {"bounds": self._bounds.to_dict(), "workers": 1, **options}
+        if self._deadline is not None:
+            options["max_seconds"] = max(0.0, self._deadline - time.time())
         with suppress(AsymmetryError):  # a library may treat its servers differently
             return check(library_system(self._steps), self._properties, **options)
         options["symmetry"] = False
@@ -160,6 +173,8 @@ class LibraryExploration:
     def _without_counterexample(self, summary: ExplorationSummary, result: Result) -> ExplorationSummary:
         if result.limit == INTERRUPTED:
             raise KeyboardInterrupt
+        if not result.complete and self._deadline is not None and time.time() >= self._deadline:
+            raise TimeLimitError
         if not result.complete:
             reason = f"reached {self._max_steps:,} steps of the library" if self._steps.failure else str(result.limit)
             return replace(summary, ending="limit", reason=reason, multiplying_fields=multiplying_fields(self._library))

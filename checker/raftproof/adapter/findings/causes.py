@@ -1,93 +1,276 @@
-"""Find the cause of a violation: the unsafe deviations in the shrunk schedule that the violation depends on.
+"""Find the cause of a safety violation: the unsafe deviations that the violation depends on.
 
-The proof says that each safety violation is preceded by such a deviation. But a library with two bugs may show both in
-a schedule in which only one matters. `raftproof.findings.causes` defines which guards a property depends on.
+The proof says that an unsafe deviation precedes each safety violation. But a library with several bugs shows all of
+them in most runs. So the search begins with the facts that contradict each other, such as two elections, or a commit
+and the election of a leader without that entry. It follows the safety argument (section 5.4.3) backwards from these
+facts, and stops at the first deviations that explain them. A deviation that it does not reach is no cause.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
-from raftproof.adapter.cluster import Executed
-from raftproof.adapter.protocol import MODES, ClusterSetup, EventKind
-from raftproof.findings.causes import (
-    LAYER_OF_PROPERTY,
-    DeviatingStep,
-    ProofLayer,
-    layer_of,
-)
-from raftproof.oracle.steps import Other
+from raftproof.adapter.findings.story import StoryStep
+from raftproof.findings.causes import DeviatingStep, ProofLayer, layer_of
+from raftproof.judgement import Deviation
+from raftproof.oracle import steps as msg
+from raftproof.oracle.inference import FROM_LEADER
+from raftproof.oracle.trace.guards import PENDING_WRITES
 from raftspec import properties
 
-OF_ONE_SERVER = frozenset(
-    each.name
-    for each in (
-        properties.TERMS_NEVER_GO_BACK,
-        properties.ONE_VOTE_PER_TERM,
-        properties.LEADER_APPEND_ONLY,
-        properties.COMMIT_INDEX_NEVER_GOES_BACK,
-        properties.APPLIED_ENTRIES_STAY,
-        properties.ACKNOWLEDGED_ENTRIES_STAY,
-        properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
+Causes = list[DeviatingStep]
+GuardFilter = Callable[[Deviation], bool]
+
+UNELECTED = ("lead-without-a-quorum", "count-votes-nobody-gave", "lead-before-the-write", "lead-on-after-restart")
+"""The guards by which a server leads a term to which it has no right."""
+
+UNFIT_CANDIDATE = ("no-up-to-date-check", "show-another-log")
+"""The guards by which a server gets a vote although its log is behind."""
+
+
+def is_about_votes(deviation: Deviation) -> bool:
+    return layer_of(deviation) is ProofLayer.ELECTIONS and not is_about_members(deviation)
+
+
+def is_about_logs(deviation: Deviation) -> bool:
+    return layer_of(deviation) is ProofLayer.LOGS or deviation.first.rule == PENDING_WRITES
+
+
+def is_about_commits(deviation: Deviation) -> bool:
+    is_late_heartbeat = deviation.guard == "heartbeat-beyond-match"
+    return is_late_heartbeat or (layer_of(deviation) is ProofLayer.COMMITS and deviation.guard not in UNFIT_CANDIDATE)
+
+
+def is_about_entries(deviation: Deviation) -> bool:
+    return is_about_logs(deviation) or is_about_commits(deviation)
+
+
+def is_about_members(deviation: Deviation) -> bool:
+    return deviation.first.rule in ("ChangeConfiguration", "Apply") or deviation.guard == "campaign-two-changes-behind"
+
+
+def named(guards: Collection[str]) -> GuardFilter:
+    return lambda deviation: deviation.guard in guards
+
+
+def unsafe_in(steps: Iterable[StoryStep | None], is_relevant: GuardFilter) -> Causes:
+    return [
+        DeviatingStep(step.number, deviation)
+        for step in filter(None, steps)
+        for deviation in step.deviations
+        if deviation.is_unsafe and is_relevant(deviation)
+    ]
+
+
+def causes_of(rule: str, story: Sequence[StoryStep]) -> tuple[DeviatingStep, ...]:
+    """Return the causes of the violation in the last step of a story, with the first step for each guard."""
+    search = CauseSearch(story)
+    explain = EXPLANATIONS.get(rule, CauseSearch.of_one_step)
+    first: dict[str, DeviatingStep] = {}
+    for cause in sorted(next(filter(None, explain(search)), []), key=lambda cause: cause.step):
+        first.setdefault(cause.deviation.guard, cause)
+    return tuple(first.values())
+
+
+def led_term(step: StoryStep) -> int | None:
+    """Return the term in which a server acts as a leader in a step."""
+    if step.after.role == "leader":
+        return step.after.term
+    return next((message.term for message in step.sends if type(message) in FROM_LEADER), None)
+
+
+class CauseSearch:
+    """Searches a story. Each method whose name begins with `of_` yields possible causes, the most direct ones first."""
+
+    def __init__(self, story: Sequence[StoryStep]) -> None:
+        self._steps = [step for step in story if step.reported]
+        self._last = self._steps[-1]
+        self._sent_in = {message.id: step for step in self._steps for message in step.sends}
+        self._elections: dict[tuple[str, int], StoryStep] = {}
+        self._first_commits: dict[int, StoryStep] = {}
+        for step in self._steps:
+            if (term := led_term(step)) is not None:
+                self._elections.setdefault((step.server, term), step)
+            for index in range(step.before.commit + 1, min(step.after.commit, len(step.log)) + 1):
+                self._first_commits.setdefault(index, step)
+
+    # The contradictions
+
+    def of_two_leaders(self) -> Iterator[Causes]:
+        term = led_term(self._last) or self._last.after.term
+        elections = [step for (_, led), step in self._elections.items() if led == term]
+        yield [cause for election in elections for cause in self._unelected(election)]
+        # Both had a quorum. So a server has voted twice, or the quorums belong to different configurations.
+        voters = [{vote.server for vote in self._votes_for(election)} | {election.server} for election in elections]
+        for server in set.intersection(*voters) if voters else ():
+            yield self._forgotten_votes(server, term)
+        yield self._of_members()
+
+    def of_one_vote(self) -> Iterator[Causes]:
+        yield unsafe_in([self._last], is_about_votes)
+        yield self._forgotten_votes(self._last.server, self._last.after.term)
+
+    def of_incomplete_leader(self) -> Iterator[Causes]:
+        for election in reversed(self._elections.values()):
+            earlier = [
+                index for index, commit in self._first_commits.items() if commit.after.term < election.after.term
+            ]
+            if lost := self._missing(election, earlier):
+                yield from self._of_lost_entries(lost, [], election)
+                return
+
+    def of_other_commit(self) -> Iterator[Causes]:
+        last = self._last
+        if last.after.commit <= last.before.commit:  # the state machine, or a snapshot, contradicts its own log
+            yield unsafe_in([last], lambda deviation: is_about_entries(deviation) or is_about_members(deviation))
+            yield unsafe_in([self._sender_of(last)], is_about_members)
+            return
+        lost = self._missing(last, range(1, min(last.after.commit, len(self._first_commits)) + 1))
+        yield from self._of_lost_entries(lost, [last], self._election_behind(last))
+
+    def of_deleted_entry(self) -> Iterator[Causes]:
+        """A server has lost an entry that it had committed or acknowledged, or acknowledges one that it lacks."""
+        last = self._last
+        yield unsafe_in([last], is_about_entries)
+        yield unsafe_in([self._sender_of(last)], is_about_logs)
+        kept = next((at for at, entry in enumerate(last.old_log) if last.log[at : at + 1] != (entry,)), None)
+        own_commit = None if kept is None else self._commit_of(last.server, kept + 1, last)
+        if own_commit:
+            yield from self._of_lost_entries([], [own_commit], self._election_behind(last))
+        acknowledgements = [step for step in self._history(last) if acknowledges(step, 1)]
+        yield unsafe_in(acknowledgements, is_about_entries)
+        yield from self._of_logs([last])
+
+    def of_different_logs(self) -> Iterator[Causes]:
+        last = self._last
+        yield unsafe_in([last], is_about_logs)
+        yield unsafe_in([self._sender_of(last)], is_about_logs)
+        latest = {step.server: step for step in self._steps}
+        yield from self._of_logs([last, *(step for step in latest.values() if contradicts(step, last))])
+
+    def of_stale_read(self) -> Iterator[Causes]:
+        """The specification has no guards for reads. But the reader or the writer may have had no right to lead."""
+        assert self._last.reported is not None
+        commit = self._first_commits.get(1 + min((each.applied for each in self._last.reported.answers), default=-1))
+        elections = filter(None, map(self._election_behind, filter(None, (self._last, commit))))
+        yield [cause for election in elections for cause in self._unelected(election)]
+        yield unsafe_in([commit], is_about_commits)
+
+    def of_one_step(self) -> Iterator[Causes]:
+        yield unsafe_in([self._last], is_about_entries)
+        if self._last.after.commit > self._last.before.commit:
+            yield self._grounds_of(self._last)
+
+    # The facts behind them
+
+    def _of_lost_entries(
+        self, lost: Sequence[int], commits: Sequence[StoryStep], election: StoryStep | None
+    ) -> Iterator[Causes]:
+        """Either a commit was premature, or the leader that lacks the entries should not have been elected."""
+        commits = [*commits, *(self._first_commits[index] for index in lost)]
+        votes = self._votes_for(election) if election else []
+        holders = [vote for vote in votes if len(self._missing(vote, lost)) < len(lost) or not lost]
+        requests = [self._sender_of(vote) for vote in holders]
+        leaders = [election, *(self._election_behind(commit) for commit in commits if led_term(commit))]
+        unelected = [cause for leader in leaders if leader for cause in self._unelected(leader)]
+        yield unsafe_in(commits, is_about_commits) + unelected + unsafe_in(holders + requests, named(UNFIT_CANDIDATE))
+        yield unsafe_in(commits, is_about_logs)
+        yield [cause for commit in commits for cause in self._grounds_of(commit)]
+        yield self._of_members()
+        yield from self._of_logs([*commits, *votes, *filter(None, [election])])
+
+    def _grounds_of(self, commit: StoryStep) -> Causes:
+        """Return the deviations in what a commit rests on: acknowledgements, or the word of a leader."""
+        index = commit.before.commit + 1
+        if commit.before.role != "leader" and commit.after.role != "leader":
+            sender = self._sender_of(commit)
+            earlier = sender and self._commit_of(sender.server, index, sender)
+            causes = unsafe_in([sender], is_about_entries) or unsafe_in([earlier], is_about_commits)
+            return causes or (self._grounds_of(earlier) if earlier else [])
+        term = [step for step in self._history(commit) if step.after.term == commit.after.term]
+        acknowledgements = [step for step in map(self._sender_of, term) if step and acknowledges(step, index)]
+        counted = unsafe_in(term, named(["count-acknowledgements-nobody-sent"]))
+        return counted + unsafe_in(acknowledgements, is_about_entries)
+
+    def _of_logs(self, ends: Sequence[StoryStep]) -> Iterator[Causes]:
+        """Yield the deviations in the steps that have written the logs of some servers, and in the leaders' steps."""
+        writes = [step for end in ends for step in self._history(end) if step.log != step.old_log]
+        yield unsafe_in(writes, is_about_logs)
+        yield unsafe_in(map(self._sender_of, writes), is_about_logs)
+        elections = {step.number: step for step in map(self._election_behind, writes) if step}
+        yield [cause for election in elections.values() for cause in self._unelected(election)]
+
+    def _of_members(self) -> Causes:
+        return unsafe_in(self._steps, is_about_members)
+
+    def _unelected(self, election: StoryStep) -> Causes:
+        """Return the deviations by which a server leads without a right. One with a quorum of votes has the right."""
+        own = [step for step in self._steps if (step.server, step.after.term) == (election.server, election.after.term)]
+        if election.after.role != "leader":
+            return unsafe_in([election], named(["append-entries-from-anyone"]))
+        return unsafe_in(own, named(UNELECTED))
+
+    def _forgotten_votes(self, server: str, term: int) -> Causes:
+        """Return the deviations in the steps in which a server has granted, changed or lost its vote in a term."""
+        own = [step for step in self._steps if step.server == server and term in (step.before.term, step.after.term)]
+        steps = [step for step in own if step.before.vote != step.after.vote or any(map(is_vote, step.sends))]
+        return unsafe_in(steps, is_about_votes)
+
+    # Links between steps
+
+    def _history(self, end: StoryStep) -> list[StoryStep]:
+        return [step for step in self._steps if step.server == end.server and step.number <= end.number]
+
+    def _sender_of(self, step: StoryStep) -> StoryStep | None:
+        """Return the step that has sent the message which a step receives."""
+        return self._sent_in.get(step.executed.message.id) if step.received and step.executed.message else None
+
+    def _election_behind(self, step: StoryStep) -> StoryStep | None:
+        """Return the election of the leader that acts in a step, or whose message the step handles."""
+        message = step.received
+        if message is not None and type(message) in FROM_LEADER:
+            return self._elections.get((message.sender, message.term))
+        return self._elections.get((step.server, step.after.term))
+
+    def _votes_for(self, election: StoryStep) -> list[StoryStep]:
+        """Return the steps in which other servers have granted the votes that a leader got before its election."""
+        received = (step for step in self._history(election) if step.received and is_vote(step.received))
+        votes = (step for step in received if step.received and step.received.term == election.after.term)
+        return list(filter(None, map(self._sender_of, votes)))
+
+    def _commit_of(self, server: str, index: int, end: StoryStep) -> StoryStep | None:
+        own = (step for step in reversed(self._history(end)) if step.server == server)
+        return next((step for step in own if step.before.commit < index <= step.after.commit), None)
+
+    def _missing(self, step: StoryStep, indexes: Iterable[int]) -> list[int]:
+        """Return those of some indexes at which a step's server lacks the entry that was committed first."""
+        commits = self._first_commits
+        return [at for at in indexes if at in commits and step.log[at - 1 : at] != commits[at].log[at - 1 : at]]
+
+
+def is_vote(message: msg.Message) -> bool:
+    return isinstance(message, msg.RequestVoteResponse) and message.granted
+
+
+def acknowledges(step: StoryStep, index: int) -> bool:
+    return any(
+        isinstance(sent, msg.AppendEntriesResponse) and sent.success and sent.index >= index for sent in step.sends
     )
-)
 
 
-def deviating_steps(run: Sequence[Executed]) -> list[DeviatingStep]:
-    """Here and below, a run begins with the start of its cluster."""
-    return [DeviatingStep(number, each) for number, executed in enumerate(run) for each in executed.deviations]
+def contradicts(one: StoryStep, other: StoryStep) -> bool:
+    """Return whether two logs have an entry of the same term at some index, but differ up to there."""
+    same = [at for at, (a, b) in enumerate(zip(one.log, other.log, strict=False), 1) if a.term == b.term]
+    return bool(same) and one.log[: same[-1]] != other.log[: same[-1]]
 
 
-def causes_of(rule: str, run: Sequence[Executed]) -> tuple[DeviatingStep, ...]:
-    """Return the first deviation from each guard on which a violation at the end of a run can depend."""
-    unsafe = [step for step in deviating_steps(run) if step.deviation.is_unsafe]
-    # With membership changes, elections depend on logs and commit indexes, too.
-    if not any(executed.event.do in ("change", "change_voters") for executed in run):
-        layer = LAYER_OF_PROPERTY.get(rule, ProofLayer.COMMITS)
-        unsafe = [step for step in unsafe if layer_of(step.deviation) <= layer]
-    if rule in OF_ONE_SERVER:  # a step that breaks the rules and its server's own promise needs no earlier fault
-        unsafe = [step for step in unsafe if step.request == len(run) - 1] or unsafe
-    first = {step.deviation.guard: step for step in reversed(unsafe)}
-    return tuple(sorted(first.values(), key=lambda step: step.request))
-
-
-# Circumstances tell apart bugs that make the same guard false, such as two ways to miscount votes.
-
-UNUSUAL_EVENTS: Mapping[EventKind, str] = {
-    "crash": "a restart",
-    "restart": "a restart",
-    "change": "a membership change",
-    "change_voters": "joint consensus",
-    "compact": "a snapshot",
-    "transfer": "a transfer",
-    "fail": "a failed write",
-    "pause": "a paused process",
+EXPLANATIONS: dict[str, Callable[[CauseSearch], Iterator[Causes]]] = {
+    properties.ELECTION_SAFETY.name: CauseSearch.of_two_leaders,
+    properties.ONE_VOTE_PER_TERM.name: CauseSearch.of_one_vote,
+    properties.TERMS_NEVER_GO_BACK.name: CauseSearch.of_one_vote,
+    properties.LEADER_COMPLETENESS.name: CauseSearch.of_incomplete_leader,
+    properties.STATE_MACHINE_SAFETY.name: CauseSearch.of_other_commit,
+    properties.APPLIED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
+    properties.ACKNOWLEDGED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
+    properties.LOG_MATCHING.name: CauseSearch.of_different_logs,
+    properties.LINEARIZABLE_READS.name: CauseSearch.of_stale_read,
 }
-
-
-def circumstances_of(setup: ClusterSetup, run: Sequence[Executed]) -> frozenset[str]:
-    """Return what is unusual about a run: its size, its modes and options, and its events."""
-    circumstances = {mode.title for name, mode in MODES.items() if getattr(setup.options, name)}
-    circumstances.update(f"the option {name}" for name, _ in setup.options.library)
-    if len(setup.members) % 2 == 0:
-        circumstances.add("an even number of servers")
-    elif len(setup.servers) == 1:
-        circumstances.add("a single server")
-    return frozenset(circumstances.union(unusual_events_of(run)))
-
-
-def unusual_events_of(run: Sequence[Executed]) -> Iterator[str]:
-    """Yield the unusual events of a run. A repeated or late message counts only if it changes its receiver."""
-    for executed in run:
-        if executed.event.do == "read" and executed.before.role != "leader":
-            yield "a read at a follower"
-        if executed.event.to == "learner":
-            members = executed.before.configuration
-            yield "a demotion" if members and executed.event.member in members.voters else "a learner"
-        if executed.event.do in UNUSUAL_EVENTS:
-            yield UNUSUAL_EVENTS[executed.event.do]
-        if executed.is_duplicate and type(executed.message) is Other and any(step.sends for step in executed.steps):
-            yield "a repeated message"  # such as a forwarded read, which changes only state that no step reports
-        if executed.message is not None and any(step.state != executed.before for step in executed.steps):
-            if executed.is_duplicate:
-                yield "a repeated message"
-            if 0 < executed.message.term < executed.before.term:  # a forwarded request may have the term 0
-                yield "a message of an older term"
+"""By the violated property. Any other property is broken by a single step."""

@@ -1,86 +1,50 @@
 """Turn a failed run into a *reproduction*: a short schedule that has been replayed, with an explanation."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
-from typing import NamedTuple
 
-from raftproof.adapter.cluster import AdapterCluster, Executed
-from raftproof.adapter.descriptions import EVENT_WORDS, describe_input, describe_result, entries_text
+from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import deviation_kind
-from raftproof.adapter.findings.causes import causes_of, circumstances_of, deviating_steps
-from raftproof.adapter.findings.saved import FailedRequest, SavedSchedule, saved_schedule
-from raftproof.adapter.protocol import Adapter
-from raftproof.adapter.recovery import FULL_PATIENCE
+from raftproof.adapter.findings.causes import causes_of
+from raftproof.adapter.findings.patterns import FaultPattern, circumstances_of, pattern_of, repeating_types
+from raftproof.adapter.findings.saved import Mark, SavedSchedule, saved_schedule
+from raftproof.adapter.findings.story import StoryStep, story_of
+from raftproof.adapter.protocol import Adapter, StackFrame
+from raftproof.adapter.recovery import FULL_PATIENCE, Standstill
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.adapter.shrinking import shrunk, without_clocks
 from raftproof.findings.budget import LimitReachedError
 from raftproof.findings.causes import DeviatingStep
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
-from raftproof.judgement import Violation
+from raftproof.judgement import Deviation, Violation, unmet_requirement
 from raftspec import properties
 
 MAX_DETAIL_CHARACTERS = 200
-OPTION_WEIGHT = 3
 
-OUTDATED = "messages of an older term"
-"""If these repeat in a standstill, its cause is that a server does not learn of a newer term."""
-
-
-class FaultPattern(NamedTuple):
-    """The ingredients of a violation, which tell a new bug from another run into a known one.
-
-    A shrunk schedule has only ingredients that it needs. So a run that lacks one of them probably shows another bug.
-    The fields are those of `Reproduction`.
-    """
-
-    symptom: Symptom
-    guards: frozenset[str]
-    needs: frozenset[str]
-    repeating: frozenset[str]
-
-    def is_explained_by(self, known: Iterable["FaultPattern"]) -> bool:
-        """Return whether this violation has the symptom and all ingredients of a known, shrunk one."""
-        return any(
-            other.symptom == self.symptom
-            and other.needs <= self.needs
-            and other.repeating <= self.repeating
-            and (OUTDATED in other.repeating) == (OUTDATED in self.repeating)
-            and (other.guards <= self.guards or self.symptom.kind == "standstill")
-            for other in known
-        )
-
-    def likeness_to(self, known: Iterable["FaultPattern"]) -> float:
-        """Return the largest share of a known violation's ingredients that this one has, if its symptom is the same."""
-
-        def weight(needs: Iterable[str]) -> int:  # few runs have a given option, so it says more about the bug
-            return sum(OPTION_WEIGHT if name.startswith("the option") else 1 for name in needs)
-
-        alike = (other for other in known if other.symptom == self.symptom and other.needs)
-        return max((weight(other.needs & self.needs) / weight(other.needs) for other in alike), default=0)
+TURNING_POINT = Mark("This is where it goes wrong", "if the faults end before this step, the cluster does not stall")
 
 
 @dataclass(frozen=True)
 class Reproduction:
-    """A schedule that shows a fault.
+    """A schedule that shows a fault. All step numbers are positions in `saved.steps`, counted from 1.
 
     Attributes:
         violation: The violated property; for a deviation, the false guard.
-        causes: The deviations that a safety violation needs. For other faults, the unsafe ones before it, which may
-            have nothing to do with it; for a deviation, also those of its step; for a standstill, also the neglected
-            duty that explains it.
+        causes: The deviations that a safety violation depends on, or the neglected duty that explains a standstill.
+            For all faults but safety violations, also the earlier deviations that are only suspects.
         needs: The unusual circumstances of the schedule, such as "a restart".
-        requests: Each request and its result in words. For a standstill, those of the recovery are included.
-        recovery: The positions among `requests` of the recovery's first request, and of the first that repeats.
+        saved: The schedule and its steps. For a standstill, the steps include the recovery.
         repeating: The types of the messages that repeat in a standstill.
-        end: The state of each server after them, in words.
         found_by: The part of the suite.
         original_length: The number of events before shrinking; None if it was not shrunk.
         is_repeated: False if the same requests did not show the fault again.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
-        idle_ticks: The position among `requests` and the server of each tick without a visible effect.
+        turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
+        traceback: For a failure, the calls that led to it, the outermost first.
+        suspects: The guards of its `pattern`.
     """
 
     symptom: Symptom
@@ -88,19 +52,17 @@ class Reproduction:
     causes: tuple[DeviatingStep, ...]
     needs: tuple[str, ...]
     saved: SavedSchedule
-    requests: tuple[str, ...]
-    recovery: tuple[int, int] | None
     repeating: frozenset[str]
-    end: tuple[str, ...]
     found_by: str
     original_length: int | None = None
     is_repeated: bool = True
     unmet_goal: str = ""
-    idle_ticks: tuple[tuple[int, str], ...] = ()
+    turning_point: int | None = None
+    traceback: tuple[StackFrame, ...] = ()
+    suspects: frozenset[str] = frozenset()
 
-    def server_of(self, request: int) -> str:
-        """Return the server that handles the request with this number, from 1. Each text begins with its server."""
-        return self.requests[request - 1].partition(" ")[0]
+    def server_of(self, step: int) -> str:
+        return self.saved.steps[step - 1].server
 
     @property
     def length(self) -> int:
@@ -112,15 +74,7 @@ class Reproduction:
 
     @property
     def pattern(self) -> FaultPattern:
-        return FaultPattern(self.symptom, self.guards, frozenset(self.needs), self.repeating)
-
-
-def pattern_of(run: FinishedRun, symptom: Symptom) -> FaultPattern:
-    """Return the pattern of the violation that ends a run. This is much faster than `reproduction_of`."""
-    cluster, standstill = run
-    guards = frozenset(cause.deviation.guard for cause in causes_of(symptom.rule, [cluster.start, *cluster.executed]))
-    needs = circumstances_of(cluster.setup, cluster.executed[: standstill.start if standstill else None])
-    return FaultPattern(symptom, guards, needs, repeating_types(run))
+        return FaultPattern(self.symptom, self.suspects, frozenset(self.needs), self.repeating)
 
 
 def violation_symptom(run: FinishedRun) -> Symptom | None:
@@ -132,16 +86,19 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     if violation.rule in (VALID_RESPONSES, TIMELY_RESPONSES):
         return Symptom("adapter", violation.rule)
     if violation.rule == properties.NO_PANIC.name:
-        return Symptom("panic", violation.rule, without_values(violation.reason)[:MAX_DETAIL_CHARACTERS])
+        places = [f"in {frame.function or frame.place}" for frame in run.cluster.traceback[-1:]]
+        return Symptom(
+            "panic", violation.rule, " ".join([without_values(violation.reason)[:MAX_DETAIL_CHARACTERS], *places])
+        )
     return Symptom("safety", violation.rule)
 
 
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
     """Yield each deviation of a run, with the number of events up to it."""
     run = [cluster.start, *cluster.executed] if cluster.validator.deviations or cluster.duties.neglects else []
-    for request, deviation in deviating_steps(run):
-        kind = deviation_kind(deviation.guard, run[request])
-        yield Symptom("deviation", deviation.guard, deviation=kind), request
+    for request, executed in enumerate(run):
+        for deviation in executed.deviations:
+            yield Symptom("deviation", deviation.guard, deviation=deviation_kind(deviation.guard, executed)), request
 
 
 def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
@@ -179,7 +136,8 @@ def shrunk_reproduction(
         with suppress(*END_OF_RUN):
             repeated = replay(adapter, shrunk(start, attempts))
             if schedule_showing(repeated, symptom):
-                return replace(reproduction_of(repeated, symptom, found.found_by), original_length=found.length)
+                result = reproduction_of(repeated, symptom, found.found_by, find_turning_point(repeated))
+                return replace(result, original_length=found.length)
     return replace(found, is_repeated=False)
 
 
@@ -213,77 +171,109 @@ class ShrinkAttempts:
         return schedule_showing(run, self.symptom)
 
 
-def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reproduction:
-    """Describe a run up to a symptom."""
-    cluster, standstill = run
+def find_turning_point(run: FinishedRun) -> int | None:
+    """Return the number of the request that makes a cluster stall, by replaying the prefixes of its schedule.
+
+    Returns None if the run has no standstill, or if the cluster stalls without any request.
+    """
+    schedule = run.schedule
+
+    def stalls(length: int) -> bool:
+        prefix = schedule._replace(events=schedule.events[:length])
+        return replay(run.cluster.adapter, prefix).cluster.violation is not None
+
+    recovering, stalling = 0, len(schedule.events)
+    with suppress(*END_OF_RUN):
+        if run.standstill is not None and stalling and not stalls(0):
+            length = stalling - 1  # in a shrunk schedule, it is nearly always the last request
+            while recovering < length:
+                recovering, stalling = (recovering, length) if stalls(length) else (length, stalling)
+                length = (recovering + stalling) // 2
+            return stalling
+    return None
+
+
+def reproduction_of(
+    run: FinishedRun, symptom: Symptom, found_by: str, turning_request: int | None = None
+) -> Reproduction:
+    """Describe a run up to a symptom. `turning_request` is the result of `find_turning_point`."""
+    cluster = run.cluster
     if symptom.kind == "deviation":
-        standstill = None
+        run = FinishedRun(cluster)
         end = next(end for found, end in deviation_symptoms(cluster) if found == symptom)
     else:
-        end = standstill.loop.stop if standstill else len(cluster.executed)
-    shown = cluster.executed[:end]
-    before_recovery = shown[: standstill.start] if standstill else shown
-    failed = None
-    if symptom.kind == "deviation":
-        steps = deviating_steps([cluster.start, *shown])
-        own = next(step for step in reversed(steps) if step.deviation.guard == symptom.rule)
-        violation = own.deviation.first
-        causes = tuple(step for step in steps if step.request == own.request or step.deviation.is_unsafe)
+        end = run.standstill.loop.stop if run.standstill else len(cluster.executed)
+    story = story_of(cluster, end)
+    if symptom.kind == "deviation":  # the request may have further steps
+        last = next(step for step in reversed(story) if symptom.rule in (each.guard for each in step.deviations))
+        story = story[: story.index(last) + 1]
+        violation = next(each.first for each in last.deviations if each.guard == symptom.rule)
     else:
         assert cluster.violation is not None
         violation = cluster.violation
-        causes = () if symptom.kind == "adapter" else causes_of(symptom.rule, [cluster.start, *shown])
-        if standstill and (neglect := standstill.cause):
-            causes += (DeviatingStep(neglect.position + 1, cluster.deviation_of(neglect)),)
-    # A server often neglects a duty by doing nothing, and then the adapter reports no step.
-    if symptom.kind in ("panic", "adapter") or (symptom.rule in DUTIES and not shown[-1].steps):
-        last = shown[-1]
-        input = describe_input(last.event, last.message)
-        failed = FailedRequest(last.event.server, input, last.message.id if last.message else None)
-    needs = circumstances_of(cluster.setup, before_recovery)
+    standstill = run.standstill
+    causes = causes_of(symptom.rule, story) if symptom.kind == "safety" else suspects_in(story, symptom, standstill)
+    marks = marks_in(story, symptom, causes)
+    turning_point = None
+    if turning_request:  # after idle ticks, the next step shows their effect
+        turning_point = next((step.number for step in story if step.request >= turning_request), None)
+        marks[turning_point or 0].append(TURNING_POINT)
     return Reproduction(
         symptom,
-        violation,
+        violation if standstill else replace(violation, where=f"step {story[-1].number:,}"),
         causes,
-        tuple(sorted(needs)),
-        saved_schedule(FinishedRun(cluster, standstill), end, violation, failed),
-        tuple(map(request_in_words, shown)),
-        standstill and (standstill.start, standstill.loop.start),
-        repeating_types(FinishedRun(cluster, standstill)),
-        tuple(map(partial(server_in_words, cluster, shown), cluster.servers)),
+        tuple(sorted(circumstances_of(cluster.setup, cluster.executed[: standstill.start if standstill else end]))),
+        saved_schedule(run, end, violation, story, marks),
+        repeating_types(run),
         found_by,
         unmet_goal=standstill.unmet_goal if standstill else "",
-        idle_ticks=tuple(
-            (position, executed.event.server)
-            for position, executed in enumerate(shown[:-1] if failed else shown)
-            if executed.event.do == "tick" and not executed.steps
-        ),
+        turning_point=turning_point,
+        traceback=cluster.traceback if symptom.kind == "panic" else (),
+        suspects=pattern_of(run, symptom).guards,
     )
 
 
-def repeating_types(run: FinishedRun) -> frozenset[str]:
-    loop = [run.cluster.executed[position] for position in (run.standstill.loop if run.standstill else ())]
-    delivered = [(executed.message, executed.before.term) for executed in loop if executed.message]
-    outdated = [OUTDATED] if any(0 < message.term < term for message, term in delivered) else []
-    return frozenset(filter(None, (executed.event.message_type for executed in loop))).union(outdated)
+def suspects_in(
+    story: Sequence[StoryStep], symptom: Symptom, standstill: Standstill | None
+) -> tuple[DeviatingStep, ...]:
+    """Return the first step with each deviation that may explain a fault other than a safety violation."""
+    neglect = standstill.cause if standstill else None
+
+    def is_suspect(step: StoryStep, deviation: Deviation) -> bool:
+        if symptom.kind == "deviation":
+            return deviation.is_unsafe or step is story[-1]
+        if deviation.is_neglect:
+            return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
+        # Even a step that is harmless for safety can keep a cluster from recovering.
+        is_in_recovery = standstill is not None and step.request > standstill.start
+        return symptom.kind != "adapter" and (deviation.is_unsafe or (is_in_recovery and neglect is None))
+
+    first: dict[str, DeviatingStep] = {}
+    for step in story:
+        for deviation in step.deviations:
+            if is_suspect(step, deviation) and (deviation.guard not in first or deviation.guard == symptom.rule):
+                first[deviation.guard] = DeviatingStep(step.number, deviation)
+    if neglect and neglect.duty.name not in first:  # it fell due only after the steps that are shown
+        reason = Violation("", "", neglect.duty.name, str(neglect))
+        first[neglect.duty.name] = DeviatingStep(0, Deviation(reason, neglect.duty.name, False, is_neglect=True))
+    return tuple(first.values())
 
 
-def request_in_words(executed: Executed) -> str:
-    befores = [executed.before, *(step.state for step in executed.steps)]
-    results = filter(None, map(describe_result, executed.steps, befores))
-    timer = f" and {EVENT_WORDS[executed.fired_timer]}" if executed.fired_timer else ""
-    input = describe_input(executed.event, executed.message, peer_prefix="server ")
-    return " -> ".join([f"{executed.event.server} {input}{timer}", *results])
-
-
-def server_in_words(cluster: AdapterCluster, shown: Sequence[Executed], server: str) -> str:
-    """Return the state of a server after the shown events. In a standstill, the cluster has gone on."""
-    later = [executed for executed in cluster.executed[len(shown) :] if executed.event.server == server]
-    state = later[0].before if later else cluster.states[server]
-    role = "crashed" if server in cluster.crashed else state.role
-    log = list(cluster.logs[server])
-    if any(step.log and step.log.keep < state.last for executed in later for step in executed.steps):
-        changes = (step.log for executed in (cluster.start, *shown) for step in executed.steps if step.server == server)
-        for change in filter(None, changes):  # restore the entries that were overwritten later
-            log[change.keep :] = change.entries
-    return f"{server}: {role}, term {state.term}, commit {state.commit}, log {entries_text(log[: state.last])}"
+def marks_in(story: Sequence[StoryStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
+    """Mark the causes, the false guards of a violating step, and the first step with each other unsafe deviation."""
+    marks: dict[int, list[Mark]] = defaultdict(list)
+    marked: set[str] = set()
+    caused_by = {cause.deviation.guard for cause in causes}
+    for step in story:
+        for deviation in step.deviations:
+            guard, text = deviation.guard, unmet_requirement(deviation.first) or deviation.first.reason
+            is_last = step is story[-1] and symptom.kind == "safety"
+            if DeviatingStep(step.number, deviation) in causes or (is_last and guard in caused_by):
+                title = (
+                    f"This step neglects the duty {guard}" if deviation.is_neglect else f"Raft forbids this ({guard})"
+                )
+                marks[step.number].insert(0, Mark(title, text))
+            elif not deviation.is_neglect and (is_last or (deviation.is_unsafe and guard not in marked)):
+                marks[step.number].append(Mark(f"This step also deviates ({guard})", text))
+            marked.add(guard)
+    return marks

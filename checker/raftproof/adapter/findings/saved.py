@@ -1,31 +1,59 @@
 """The file format for a schedule and the steps that an implementation took while running it."""
 
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from raftproof.adapter.cluster import PAUSE_EVENTS
+from raftproof.adapter.descriptions import describe_input, describe_step
+from raftproof.adapter.findings.story import StoryStep, steps_until
 from raftproof.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, Schedule
 from raftproof.errors import FormatError
 from raftproof.files import write_file
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judgement import Violation
 from raftproof.model import Network
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from raftproof.saved_files import FileKind, read_saved
+from raftproof.wording import counted
+from raftspec.properties import NO_PANIC
 
 FORMAT = FileKind.ADAPTER_SCHEDULE.format
 
-NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",)}
+SILENT_EVENTS = ("crash", *PAUSE_EVENTS)
+"""No adapter reports a step for these events."""
+
+NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",), "unreachable": ("member",)}
 
 
-class FailedRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The last request of a schedule, if no step was reported for it: its server, its input, and its message."""
+class Mark(NamedTuple):
+    """What is wrong with a step: a few words, and an explanation."""
+
+    title: str
+    text: str
+
+
+class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A step of the story of a schedule (see `raftproof.adapter.findings.story`).
+
+    Attributes:
+        input: The server's input, in words.
+        message_id: The delivered message, if the adapter has reported no step.
+        is_reported: Whether the step is the next one in the trace.
+        remark: The end of the step's sentence, for facts that the trace does not show.
+    """
 
     server: str
     input: str
     message_id: str | int | None = None
+    is_reported: bool = False
+    remark: str = ""
+    crashes: bool = False
+    marks: tuple[Mark, ...] = ()
 
 
 class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -45,13 +73,36 @@ class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     options: ClusterOptions = NO_OPTIONS
     requests: tuple[dict[str, Any], ...] = ()
     """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
-    failed: FailedRequest | None = None
+    story: tuple[SavedStep, ...] | None = None
+    failed: SavedStep | None = None
+    """In a file without a story: the last request, if no step was reported for it."""
 
     down: tuple[str, ...] | None = None
     """For a standstill: the servers without which the recovery runs, after the `events`."""
     recovery_start: int | None = None
     loop_start: int | None = None
-    """The numbers of steps in the trace before the recovery, and before those that repeat."""
+    """The numbers of steps before the recovery, and before those that repeat: in the story, or else in the trace."""
+
+    @property
+    def steps(self) -> Sequence[SavedStep]:
+        """The story. Earlier versions did not save one, so their files are told from the trace."""
+        if self.story is not None:
+            return self.story
+        steps = [SavedStep(step.server, describe_step(step), is_reported=True) for step in self.later_steps]
+        return [*steps, *filter(None, [self.failed])]
+
+    @property
+    def later_steps(self) -> list[TraceStep]:
+        """The trace without the first step of each server."""
+        first = {step.server: position for position, step in reversed(list(enumerate(self.trace)))}
+        return [step for position, step in enumerate(self.trace) if position != first[step.server]]
+
+    @property
+    def recovery(self) -> tuple[int, int]:
+        """The numbers of `steps` before the recovery, and before those that repeat."""
+        starts = 0 if self.story is not None else len(self.trace) - len(self.later_steps)
+        loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
+        return (self.recovery_start or starts) - starts, loop_start
 
     @property
     def schedule(self) -> Schedule:
@@ -61,15 +112,17 @@ class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
         )
 
 
-def saved_schedule(run: FinishedRun, end: int, violation: Violation, failed: FailedRequest | None) -> SavedSchedule:
-    """Return the first `end` events of a run."""
+def saved_schedule(
+    run: FinishedRun, end: int, violation: Violation, story: Sequence[StoryStep], marks: Mapping[int, Sequence[Mark]]
+) -> SavedSchedule:
+    """Return the first `end` events of a run, with their story and the marks of its steps."""
     cluster, standstill = run
     setup = cluster.setup
     pauses = sum(event.do in PAUSE_EVENTS for event in cluster.events[:end])
-
-    def steps_before(event: int) -> int:
-        return len(cluster.steps) - sum(len(executed.steps) for executed in cluster.executed[event:])
-
+    has_failed = violation.rule in (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
+    steps = [
+        saved_step(step, marks.get(step.number, ()), has_failed and step is story[-1]) for step in story if step.number
+    ]
     return SavedSchedule(
         format=FORMAT,
         servers=setup.servers,
@@ -80,14 +133,42 @@ def saved_schedule(run: FinishedRun, end: int, violation: Violation, failed: Fai
         reason=violation.reason,
         implementation=cluster.implementation,
         header=cluster.header,
-        trace=tuple(cluster.steps[: steps_before(end)]),
+        trace=tuple(step.reported for step in story if step.reported),
         spares=setup.spares,
         options=setup.options,
         requests=tuple(cluster.requests[: 1 + end - pauses]),
-        failed=failed,
+        story=tuple(steps),
         down=standstill.down if standstill else None,
-        recovery_start=steps_before(standstill.start) if standstill else None,
-        loop_start=steps_before(standstill.loop.start) if standstill else None,
+        recovery_start=steps_until(story, standstill.start) if standstill else None,
+        loop_start=steps_until(story, standstill.loop.start) if standstill else None,
+    )
+
+
+def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> SavedStep:
+    event, message = step.executed.event, step.executed.message
+    reported: Sequence[TraceStep | None] = step.executed.steps or (None,)
+    # A request's own step comes first. Its further steps, and those of a timer, have their own inputs.
+    is_own = step.request > 0 and step.reported is reported[0] and event.do != "tick"
+    if step.reported and (not is_own or step.reported.timer or step.reported.failed_call):
+        input = describe_step(step.reported)
+    else:
+        input = describe_input(replace(event, crash_after=None, hears_leader=False), message, peer_prefix="server ")
+    crashes_within = event.crash_after is not None and step.reported is reported[-1]
+    remarks = {
+        "again": is_own and step.executed.is_duplicate,
+        "just after hearing from a leader": is_own and event.hears_leader,
+        f"after {counted(step.idle_ticks + 1, 'tick')}": event.do == "tick" and step.reported is reported[0],
+        "with no visible effect": not (step.reported or has_failed or crashes_within or event.do in SILENT_EVENTS),
+        f"and crashes after {counted(event.crash_after or 0, 'effect')}": crashes_within,
+    }
+    return SavedStep(
+        step.server,
+        input,
+        message.id if message and not step.reported else None,
+        is_reported=step.reported is not None,
+        remark="".join(f", {remark}" for remark, applies in remarks.items() if applies),
+        crashes=event.do == "crash" or crashes_within,
+        marks=tuple(marks),
     )
 
 
@@ -111,4 +192,15 @@ def read_schedule(path: Path) -> SavedSchedule:
         for name in NEEDED_FIELDS.get(event.do, ()):
             if getattr(event, name) is None:
                 raise FormatError(str(path), 0, f"event {event.number} is a {event.do}: expected its `{name}`")
+    if fault := fault_of_steps(saved):
+        raise FormatError(str(path), 0, fault)
     return saved
+
+
+def fault_of_steps(saved: SavedSchedule) -> str:
+    """Return why the steps of a file cannot be told; "" if they can."""
+    if unknown := {*(step.server for step in saved.trace), *(step.server for step in saved.steps)} - {*saved.servers}:
+        return f"a step names server {min(unknown)!r}, which is not in `servers`"
+    if [step.server for step in saved.steps if step.is_reported] != [step.server for step in saved.later_steps]:
+        return "the reported steps in `story` are not those in `trace`"
+    return ""

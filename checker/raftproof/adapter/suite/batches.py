@@ -4,7 +4,6 @@ The result depends only on the batch's fields and on the adapter.
 """
 
 import math
-import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -118,18 +117,17 @@ class BatchRunner:
 
     def _run_exploration(self, part: ExplorationPart) -> None:
         name, bounds, *_ = part.exploration
-        deadline = self._batch.deadline
-        seconds = None if deadline is None else max(0.0, deadline - time.time())
+        batch = self._batch
         search = LibraryExploration(
-            self._adapter, bounds, self._batch.knowledge.guards, part.must_reach, part.max_steps
+            self._adapter, bounds, batch.knowledge.guards, part.must_reach, part.max_steps, batch.deadline
         )
         try:
-            summary = search.explore(name, max_states=part.max_states, max_seconds=seconds, progress=self._progress)
+            summary = search.explore(name, max_states=part.max_states, progress=self._progress)
         finally:
             for run in search.runs:
                 self._runs.add(run)
         self.result.exploration = summary
-        if summary.ending not in ("finding", "unsound hash"):
+        if summary.ending not in ("finding", "unsound hash") and not self._runs.is_late():
             behaviours = search.behaviours(BEHAVIOURS, self._batch.seed)
             self.result.requests = 0  # explorations have a budget of their own
             self._run_schedules(behaviours)

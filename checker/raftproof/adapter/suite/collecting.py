@@ -8,8 +8,8 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.coverage.inputs import count_inputs
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import is_accepted
-from raftproof.adapter.findings.causes import circumstances_of
-from raftproof.adapter.findings.reproductions import deviation_symptoms, pattern_of, reproduction_of, violation_symptom
+from raftproof.adapter.findings.patterns import circumstances_of, pattern_of
+from raftproof.adapter.findings.reproductions import deviation_symptoms, reproduction_of, violation_symptom
 from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.recovery import FULL_PATIENCE, live_sets
 from raftproof.adapter.replay import FinishedRun, Schedule, replay

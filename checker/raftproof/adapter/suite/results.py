@@ -9,7 +9,8 @@ from raftproof.adapter.coverage.inputs import InputCounts
 from raftproof.adapter.duties.monitor import DutyCounts
 from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry
-from raftproof.adapter.findings.reproductions import FaultPattern, Reproduction
+from raftproof.adapter.findings.patterns import FaultPattern
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.suite.parts import SuitePart
 from raftproof.adapter.tapes.corpus import Corpus
 from raftproof.adapter.tapes.suspicions import Suspect

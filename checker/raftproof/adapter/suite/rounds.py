@@ -17,7 +17,8 @@ from typing import Literal, get_args
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.findings.baseline import BaselineEntry
-from raftproof.adapter.findings.reproductions import FaultPattern, Reproduction
+from raftproof.adapter.findings.patterns import FaultPattern
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.self_check import QuestionResult, check_adapter

@@ -17,6 +17,7 @@ from raftproof.adapter.protocol import MODES, ClusterOptions, ClusterSetup, Decl
 from raftproof.adapter.tapes.interpreter import MAX_RUN_EVENTS
 from raftproof.adapter.tapes.operations import (
     EVERYONE,
+    FAILS_CALLS,
     ITSELF,
     MESSAGE_TYPES,
     NEWCOMER,
@@ -304,6 +305,7 @@ class TapePhase:
         yield Move(self._heal, 1.5)
         yield Move(self._hold, 1)
         yield Move(self._drop, 1)
+        yield Move(self._fail_calls, 4, "unreachable" in can)
         yield Move(self._shuffle, 2)
         yield Move(self._repeat, 2)
         yield Move(self._replay, 1)
@@ -533,6 +535,18 @@ class TapePhase:
 
     def _drop(self) -> Iterator[TapeOperation]:
         yield TapeOperation(Do.DROP, 0, self._rng.one_of((EVERYONE, self._byte())))
+
+    def _fail_calls(self) -> Iterator[TapeOperation]:
+        """Let a server make calls, and fail some of them before or after they have arrived."""
+        rng = self._rng
+        yield from rng.one_of((self._time_out, self._heartbeat))() if rng.chance(0.7) else self._inputs(Do.PROPOSE)
+        if "read" in self._can and rng.chance(0.3):
+            yield TapeOperation(Do.READ, self._target())
+        caller = Selector.LATEST
+        if rng.chance(0.3):
+            yield TapeOperation(Do.DELIVER, 0, rng.below(3), 1)
+            caller = rng.one_of((Selector.NEWEST_LEADER, Selector.NON_LEADER))
+        yield TapeOperation(Do.DROP, caller, rng.one_of((EVERYONE, self._byte())), FAILS_CALLS)
 
     def _shuffle(self) -> Iterator[TapeOperation]:
         """Deliver waiting messages in any order, often after a burst of writes, so that all followers differ."""

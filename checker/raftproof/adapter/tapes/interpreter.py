@@ -15,6 +15,7 @@ from raftproof.adapter.protocol import ClusterEvent, EventKind, Membership
 from raftproof.adapter.recovery import find_blocked_set, last_position, must_recover, removed_servers
 from raftproof.adapter.tapes.operations import (
     EVERYONE,
+    FAILS_CALLS,
     ITSELF,
     MESSAGE_TYPES,
     NEWCOMER,
@@ -324,9 +325,11 @@ class TapeInterpreter:
                     self._arrive(message)
 
     def _drop(self, server: str, bits: int, flags: int) -> None:
-        """Lose the waiting messages to a group."""
+        """Lose the waiting messages to a group. With bit 1 of `flags`, the server's calls to the group fail, too."""
         group, waiting = self._group(server, bits, flags), self._cluster.messages.waiting
         waiting[:] = [message for message in waiting if message.to not in group]
+        for member in sorted(group - {server}) if flags & FAILS_CALLS else ():
+            self._request("unreachable", server, member=member)
 
     # Faults
 

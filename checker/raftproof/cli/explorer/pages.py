@@ -10,7 +10,8 @@ from raftproof.adapter.protocol import MODES, Adapter
 from raftproof.errors import UsageError
 from raftproof.raft import Bounds
 from raftproof.report import counterexample_file
-from raftproof.report.narration.recordings import narrate_schedule, narrate_trace
+from raftproof.report.narration.recordings import narrate_trace
+from raftproof.report.narration.schedules import narrate_schedule
 from raftproof.report.web.library_explorer import LibraryExplorer, bounds_around
 from raftproof.report.web.page import Page
 from raftproof.report.web.raft_explorer import RaftExplorer

@@ -181,6 +181,8 @@ class ObservedStep(ActionSequence):
                 self.count_vote(message.sender, message.term)
 
     def update_term(self, term: int) -> None:
+        if self._step.state.votes is None:  # a follower that leads must not be credited with the votes of an old term
+            self.now = replace(self.now, votes_granted=frozenset())
         if not self._abstains():
             super().update_term(term)
             self._actions.reached.add(term)  # only the first server in a term can have skipped to it
@@ -235,6 +237,13 @@ class ObservedStep(ActionSequence):
             self.deviate(StepViolation("HandleRequestVote", reason, "repeated"))
         else:
             super().vote(candidate, term, index, last_term)
+
+    def count_vote(self, voter: str, term: int) -> None:
+        """Also remember a follower's votes. If it leads, that is a deviation, but it may well have a quorum."""
+        now = self.now
+        if term == now.current_term and not (now.candidate or now.leader):
+            self.now = replace(now, votes_granted=now.votes_granted | {voter})
+        super().count_vote(voter, term)
 
     def refuse_entries(self, append: Append, last: int) -> None:
         """Refuse entries. That needs no action if none are deleted: the message may be lost, too."""
@@ -376,7 +385,7 @@ class ObservedStep(ActionSequence):
         is_same_term = state.term == now.current_term
         is_leader = state.role == "leader"
         own_vote = frozenset([self.n] if state.vote == self.n else [])
-        votes = now.votes_granted if is_same_term and (now.candidate or now.leader) else frozenset()
+        votes = now.votes_granted if is_same_term else frozenset()
         applied = log.last_change(min(now.applied, log.common_with(now.log)))
         acknowledged = log.common_with(leader_log) if leader_log else 0
         self._actions.reached.add(state.term)

@@ -95,6 +95,8 @@ class SafetyValidator:
             step = self._with_first_members(step)
         after = self._server_after(step, known)
         properties = self._properties
+        if step.log is not None:  # only now, so that the step has been compared with the specification
+            properties.check_entries(step.log.keep, step.log.entries)
         starts = step.event == "start"
         if self._has_pending_writes:
             self._check_with_pending_writes(step, known, after)
@@ -206,7 +208,8 @@ class SafetyValidator:
             raise MalformedStepError(
                 f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {log.last}"
             )
-        self._properties.check_entries(change.keep, change.entries)
+        if not all(entry.term for entry in change.entries):  # no log can hold such an entry
+            self._properties.check_entries(change.keep, change.entries)
         return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
 
 

@@ -1,26 +1,25 @@
 """Build a findings report from the result of the adapter judge."""
 
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from functools import partial
+from pathlib import Path
 
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
 from raftproof.adapter.findings.baseline import is_accepted, severity_of
 from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.protocol import StackFrame
 from raftproof.adapter.verdict import AdapterJudgement, KitSearch
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judgement import deviation_text
 from raftproof.junit import JunitCase
-from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.details import beyond_queue_model_text, queue_model_rows
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
-    ListedStep,
     ReportRow,
     ShownReproduction,
     describe_cluster_sizes,
@@ -31,8 +30,7 @@ from raftproof.report.findings.content import (
 )
 from raftproof.report.findings.duties import duty_details, duty_sections, duty_summary, times_neglected
 from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
-from raftproof.report.narration.recordings import narrate_schedule
-from raftproof.report.narration.records import Narration
+from raftproof.report.narration.schedules import narrate_schedule
 from raftproof.wording import counted, listed, listed_briefly
 
 MAX_SHOWN_KINDS = 4
@@ -61,71 +59,58 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement)),
         sections=list(coverage_sections(judgement)),
         overview=list(overview_sentences(judgement)),
-        listing=" to the adapter",
-        preface=(self_check_summary(judgement), list(adapter_facts(judgement))) if judgement.questions else None,
+        self_check=(self_check_summary(judgement), list(adapter_facts(judgement))) if judgement.questions else None,
         checks=list(checks_of(judgement)),
         details=details,
     )
 
 
 def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> ShownReproduction:
-    def narrate() -> Narration | None:
-        with suppress(MalformedStepError):  # an invalid response cannot be drawn
-            return narrate_schedule(found.saved)
-        return None
-
     saved = found.saved
     return ShownReproduction(
         found,
-        title=Finding(found).title,
+        title=title_of(found),
         reason=reason_of(found),
         summary=variant_text(found),
-        size=counted(found.length, "request"),
+        size=counted(len(saved.steps), "step"),
         rows=list(reproduction_facts(found, judgement)),
-        steps=list(listed_requests(found)),
-        ending=schedule_headings(found).get(len(found.requests), ""),
-        end=found.end if found.symptom.kind in ("safety", "standstill") else (),
-        narrate=narrate,
+        narration=narrate_schedule(saved),
+        traceback=list(traceback_lines(found.traceback)),
         saved=saved,
         details={
             "found_by": found.found_by,
             "servers": saved.servers,
             "down": saved.down,
             "events": saved.events,
-            "requests": found.requests,
+            "turning_point": found.turning_point,
+            "traceback": found.traceback,
         },
     )
 
 
-def listed_requests(found: Reproduction) -> Iterator[ListedStep]:
-    headings = schedule_headings(found)
-    for number, request in enumerate(fold_idle_ticks(found), 1):
-        names = [cause.deviation.guard for cause in found.causes if cause.request == number]
-        guards = [name for name in names if name not in DUTIES]
-        marks = [f"deviates: {', '.join(guards)}"] if guards else []
-        marks += [f"neglects: {name}" for name in dict.fromkeys(names) if name in DUTIES]
-        if number == len(found.requests) and found.symptom.kind in ("panic", "adapter"):
-            marks.append("it fails in this request")
-        yield ListedStep(request, headings.get(number - 1, ""), tuple(marks))
+def title_of(found: Reproduction) -> str:
+    if not found.traceback:
+        return Finding(found).title
+    frame = found.traceback[-1]
+    return f"the {'adapter' if frame.in_adapter else 'library'} fails at {frame.place}"
 
 
-def fold_idle_ticks(found: Reproduction) -> list[str]:
-    """Return the texts of the requests. The first of several idle ticks describes them all, and the others get ""."""
-    texts = [f"server {request}" for request in found.requests]
-    headings = schedule_headings(found)
-    stretches: dict[int, list[str]] = {}
-    first = end = -1
-    for position, server in found.idle_ticks:
-        first = first if position == end and position not in headings else position
-        end = position + 1
-        stretches.setdefault(first, []).append(server)
-    for first, servers in stretches.items():
-        by_count: dict[int, list[str]] = {}
-        for server in sorted(set(servers)):
-            by_count.setdefault(servers.count(server), []).append(server)
-        ticks = ", ".join(f"{counted(count, 'tick')} at {listed(names)}" for count, names in by_count.items())
-        texts[first : first + len(servers)] = [f"time passes: {ticks}", *[""] * (len(servers) - 1)]
-    return texts
+def traceback_lines(frames: Sequence[StackFrame]) -> Iterator[str]:
+    for frame in frames:
+        file = Path(frame.file)
+        path = file.relative_to(Path.cwd()) if file.is_relative_to(Path.cwd()) else file
+        function = frame.function and f" in {frame.function}"
+        yield f"{path}:{frame.line}{function} ({'adapter' if frame.in_adapter else 'library'})"
+        if frame.code:
+            yield f"  {frame.code}"
+
+
+def origin_text(frames: Sequence[StackFrame]) -> str:
+    if not frames[-1].in_adapter:
+        return "in the library"
+    if all(frame.in_adapter for frame in frames):
+        return "in the adapter. Unless it is a check of the library's behaviour, this is a mistake in the adapter"
+    return "in the adapter, but the library has called it. Check the arguments of that call"
 
 
 def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
@@ -145,13 +130,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     if found.symptom.kind == "deviation":
         yield from deviation_facts(found, judgement)
     else:
-        label = "cause" if found.symptom.kind == "safety" else "after"
-        for request, deviation in found.causes:
-            if deviation.is_neglect:
-                yield ReportRow("cause", f"the neglected duty {deviation.guard}. {DUTIES[deviation.guard].demand}")
-                continue
-            subject = f"In step {request}, server {found.server_of(request)}" if request else "At the start, a server"
-            yield ReportRow(label, f"{deviation.guard}. {deviation_text(deviation.first, subject)}")
+        yield from cause_facts(found)
         if found.needs:
             yield ReportRow("involves", listed(found.needs))
     setup = found.saved.schedule.setup
@@ -159,10 +138,27 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
     shrunk = "; not shrunk" if found.original_length is None and found.found_by != REPLAY else ""
     if (found.original_length or 0) > found.length:
-        shrunk = f"; shrunk from {found.original_length:,} steps"
+        shrunk = f"; shrunk from {found.original_length:,} requests"
     yield ReportRow("found by", found.found_by + shrunk)
     if not found.is_repeated:
         yield ReportRow("warning", "a replay did not reproduce this; is the adapter deterministic?")
+
+
+def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
+    is_safety = found.symptom.kind == "safety"
+    if found.traceback:
+        yield ReportRow("raised", origin_text(found.traceback))
+    if step := found.turning_point:
+        yield ReportRow("goes wrong", f"in step {step}. If the faults end before it, the cluster does not stall.")
+    for step, deviation in found.causes:
+        subject = f"In step {step}, server {found.server_of(step)}" if step else "A server"
+        if deviation.is_neglect:
+            yield ReportRow("cause", f"{subject} neglects the duty {deviation.guard}. {DUTIES[deviation.guard].demand}")
+        else:
+            text = deviation_text(deviation.first, subject)
+            yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}. {text}")
+    if is_safety and not found.causes:
+        yield ReportRow("cause", "unknown: the violation does not depend on any deviation that was noticed")
 
 
 def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
@@ -212,30 +208,22 @@ def variant_text(found: Reproduction) -> str:
     needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
     if found.repeating:
         needs += f"; {listed(sorted(found.repeating))} repeat"
-    return f"{Finding(found).title}{needs} ({counted(found.length, 'request')})"
-
-
-def schedule_headings(found: Reproduction) -> dict[int, str]:
-    """Return the texts that stand before some of the requests, by their positions."""
-    if found.recovery is None:
-        return {}
-    start, loop_start = found.recovery
-    down = found.saved.down
-    stay = f", and {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
-    timers = "" if found.symptom.detail == "transfer" else " and all timers fire"
-    headings = {start: f"Messages in flight are lost{stay}. From here on, all messages arrive{timers}."}
-    if loop_start < len(found.requests):
-        headings[loop_start] = f"{headings.get(loop_start, '')} This repeats:".strip()
-    return headings
+    return f"{title_of(found)}{needs} ({counted(len(found.saved.steps), 'step')})"
 
 
 def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
     """Yield the questions of the self-check that the adapter has not passed, with their advice."""
+    has_violations = any(finding.kind in VIOLATIONS for finding in judgement.findings)
+    condition = "A finding may explain this" if has_violations else "The library may be at fault"
+    skipped: dict[str, list[str]] = {}
     for each in judgement.questions:
         if each.answer == "no":
-            yield ReportRow("failed", f"{each.question} {each.reason}\nUnless a finding explains this: {each.advice}")
+            yield ReportRow("failed", f"{each.question} {each.reason}\n{condition}. If not, {each.advice}.")
         elif each.answer == "not_asked":
-            yield ReportRow("skipped", f"{each.question} {each.reason}")
+            skipped.setdefault(each.reason, []).append(each.question)
+    for reason, (first, *others) in skipped.items():
+        more = f"; likewise {counted(len(others), 'other question')}" if others else ""
+        yield ReportRow("skipped", f"{first} {reason}{more}")
 
 
 def self_check_summary(judgement: AdapterJudgement) -> str:

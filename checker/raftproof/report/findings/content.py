@@ -56,14 +56,6 @@ class CoverageSection(NamedTuple):
     listings: Sequence[SourceListing] = ()
 
 
-class ListedStep(NamedTuple):
-    """A numbered line of a schedule. A `heading` stands before it, and `marks` say what is wrong with it."""
-
-    text: str
-    heading: str = ""
-    marks: tuple[str, ...] = ()
-
-
 @dataclass(frozen=True)
 class ShownReproduction:
     """One way to a finding.
@@ -71,10 +63,9 @@ class ShownReproduction:
     Attributes:
         title: Its symptom, in a few words.
         summary: One line, for a reproduction that is only a variant.
-        size: Such as "12 requests".
-        ending: A remark after the `steps`.
-        end: The state of each server after them.
-        narrate: Returns its picture, if it has one.
+        size: Such as "12 steps".
+        narration: Its steps, which the terminal and the page both show, with the same numbers.
+        traceback: For a failure, the lines of its traceback.
         saved: The content of its file, which `--replay` takes.
         command: Repeats it, if it has no file.
         details: Its fields in JSON, besides those that all judges have.
@@ -86,18 +77,22 @@ class ShownReproduction:
     summary: str
     size: str
     rows: Sequence[ReportRow]
-    steps: Sequence[ListedStep] = ()
-    ending: str = ""
-    end: Sequence[str] = ()
-    narrate: Callable[[], Narration | None] = lambda: None
+    narration: Narration | None = None
+    traceback: Sequence[str] = ()
     saved: msgspec.Struct | None = None
     command: str = ""
     details: Mapping[str, Any] = field(default_factory=dict)
 
     @property
-    def numbered_steps(self) -> list[tuple[int, ListedStep]]:
-        """The lines to show. A step without text is described by the line before it, but still has a number."""
-        return [(number, step) for number, step in enumerate(self.steps, 1) if step.text]
+    def sentences(self) -> list[str]:
+        """The steps in words. The first `narration.skipped` steps of a very long story are missing."""
+        return [self.narration.sentence(step) for step in self.narration.steps] if self.narration else []
+
+    @property
+    def outline(self) -> str:
+        """The cause and the size, for a list of findings."""
+        guards = ", ".join(sorted(self.found.guards)) if self.found.symptom.kind == "safety" else ""
+        return f"cause: {guards}; {self.size}" if guards else self.size
 
     def file_name(self, label: str) -> str:
         rule = re.sub(r"[^a-z0-9]+", "-", self.found.symptom.rule.lower()).strip("-")
@@ -138,8 +133,7 @@ class FindingsReport:
     Attributes:
         command: The command line that has given it, without options.
         overview: A few sentences that replace the `sections` in a brief report.
-        listing: Completes "The 12 requests", above a schedule in the page.
-        preface: A sentence and rows before the findings.
+        self_check: A sentence on the self-check, and rows on the questions that it has not passed.
         checks: The tests for JUnit XML, besides the verdict, the findings and the things left out.
         details: Its fields in JSON, besides those that all judges have.
     """
@@ -149,8 +143,7 @@ class FindingsReport:
     findings: Sequence[ShownFinding]
     sections: Sequence[CoverageSection]
     overview: Sequence[str] = ()
-    listing: str = ""
-    preface: tuple[str, Sequence[ReportRow]] | None = None
+    self_check: tuple[str, Sequence[ReportRow]] | None = None
     checks: Sequence[JunitCase] = ()
     details: Mapping[str, Any] = field(default_factory=dict)
 

@@ -32,7 +32,7 @@ def report_document(report: FindingsReport) -> dict[str, Any]:
 
 def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any]:
     found = shown.found
-    guards = [{"guard": deviation.guard, "request": request} for request, deviation in found.causes]
+    guards = [{"guard": deviation.guard, "step": step} for step, deviation in found.causes]
     return {
         "name": label,
         "rule": found.symptom.rule,
@@ -41,6 +41,7 @@ def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any
         "deviations": guards,
         "needs": found.needs,
         "is_repeated": found.is_repeated,
+        "steps": dict(enumerate(shown.sentences, 1 + (shown.narration.skipped if shown.narration else 0))),
         **shown.details,
         "file": shown.file_name(label) if shown.saved else None,
     }

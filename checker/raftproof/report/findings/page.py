@@ -1,5 +1,9 @@
-"""Write a findings report as one HTML file without scripts, with the schedules saved next to it."""
+"""Write a findings report as one HTML file, with the schedules saved next to it.
 
+The file is the page of `raftproof check`, with a list of findings from which the reader chooses the behaviour to show.
+"""
+
+import re
 from collections.abc import Iterable, Iterator
 from html import escape
 from pathlib import Path
@@ -17,8 +21,8 @@ from raftproof.report.findings.content import (
     SourceListing,
 )
 from raftproof.report.svg import svg
-from raftproof.report.web.page import colour_rules, static_file
-from raftproof.wording import printable, sentence
+from raftproof.report.web.page import Page, findings_html
+from raftproof.wording import counted, printable, sentence
 
 
 def save_report(report: FindingsReport, directory: Path) -> None:
@@ -34,10 +38,13 @@ def save_report(report: FindingsReport, directory: Path) -> None:
 
 
 def report_page(report: FindingsReport) -> str:
-    return static_file("findings.html").format(
-        title=text(f"{report.judgement.verdict.upper()}: {report.judgement.subject}"),
-        style=colour_rules() + static_file("findings.css"),
-        body="\n".join(body_of(report)),
+    judgement = report.judgement
+    shown = {label: each for finding in report.findings for label, each in finding.reproductions.items()}
+    return findings_html(
+        text(f"{judgement.verdict.upper()}: {judgement.subject}"),
+        {label: Page(each.narration) for label, each in shown.items() if each.narration},
+        above="\n".join(findings_part(report)),
+        below="\n".join(coverage_part(report)),
     )
 
 
@@ -45,21 +52,26 @@ def text(words: str) -> str:
     return "<br>".join(escape(printable(line)) for line in words.splitlines())
 
 
-def body_of(report: FindingsReport) -> Iterator[str]:
+def findings_part(report: FindingsReport) -> Iterator[str]:
     judgement = report.judgement
-    yield f'<header><p class="verdict {judgement.verdict}">{judgement.verdict}</p><h1>{text(judgement.subject)}</h1>'
-    yield f"<p>{text(sentence(judgement.summary))}</p></header>"
-    if report.findings:
-        yield '<ol class="contents">'
+    yield f'<h1><span class="verdict {judgement.verdict}">{judgement.verdict}</span> {text(judgement.subject)}</h1>'
+    yield f"<p>{text(sentence(judgement.summary))}</p>"
+    yield table(ReportRow("", line.strip()) for line in judgement.further_condition_lines())
+    if len(report.findings) > 1:
+        yield '<ol class="contents" aria-label="Findings, the most severe first">'
         for finding in report.findings:
-            cause = ", ".join(sorted(finding.main.found.guards)) if finding.kind == "safety" else ""
-            yield f'<li><a class="{finding.kind}" href="#finding-{finding.number}">{title_of(finding)}</a>'
-            yield f"<span>{text(cause and f'cause: {cause} · ')}{finding.main.size}</span></li>"
+            yield f'<li><a class="{finding.kind}" href="#{finding.number}/">{title_of(finding.main)}</a>'
+            yield f"<span>{text(finding.main.outline)}</span></li>"
         yield "</ol>"
-    if report.preface:
-        yield f"<p>{report.preface[0]}</p>{table(report.preface[1])}"
     for finding in report.findings:
-        yield from finding_section(finding, report)
+        for label in finding.reproductions:
+            yield from reproduction_section(finding, label, report)
+
+
+def coverage_part(report: FindingsReport) -> Iterator[str]:
+    judgement = report.judgement
+    if report.self_check:
+        yield f"<section><h2>Self-check</h2><p>{report.self_check[0]}</p>{table(report.self_check[1])}</section>"
     for title, rows, remark, listings in report.sections:
         ending = "".join(map(listing_html, listings)) or f'<p class="quiet">{text(remark)}</p>'
         yield f"<section><h2>{title}</h2>{table(rows)}{ending}</section>"
@@ -80,8 +92,8 @@ def listing_html(listing: SourceListing) -> str:
     return f'<details class="variant"><summary>{text(listing.summary)}</summary>{body}</details>'
 
 
-def title_of(finding: ShownFinding) -> str:
-    return text(sentence(finding.main.title).removesuffix("."))
+def title_of(shown: ShownReproduction) -> str:
+    return text(sentence(shown.title).removesuffix("."))
 
 
 def table(rows: Iterable[ReportRow]) -> str:
@@ -91,31 +103,26 @@ def table(rows: Iterable[ReportRow]) -> str:
     return "<dl>" + "".join(f"<dt>{text(label)}</dt><dd>{text(words)}</dd>" for label, words in listed) + "</dl>"
 
 
-def finding_section(finding: ShownFinding, report: FindingsReport) -> Iterator[str]:
-    number = finding.number
-    yield f'<section id="finding-{number}"><h2 class="{finding.kind}">{number}. {title_of(finding)}</h2>'
-    yield from reproduction_section(str(number), finding.main, report)
-    for label, shown in finding.variants:
-        yield f'<details class="variant"><summary>Also {label}: {text(shown.summary)}</summary>'
-        yield from reproduction_section(label, shown, report)
-        yield "</details>"
-    yield "</section>"
-
-
-def reproduction_section(label: str, shown: ShownReproduction, report: FindingsReport) -> Iterator[str]:
+def reproduction_section(finding: ShownFinding, label: str, report: FindingsReport) -> Iterator[str]:
+    """Yield what the page shows above the steps of a reproduction. The script hides all but the chosen section."""
+    shown = finding.reproductions[label]
+    yield f'<section data-finding="{label}"><h2 class="{shown.found.symptom.kind}">{label}. {title_of(shown)}</h2>'
     begins_with_name = shown.reason[1:2].isdigit()  # such as s1
     yield f'<p class="reason">{text(f"{shown.reason}." if begins_with_name else sentence(shown.reason))}</p>'
-    yield table(shown.rows)
-    if narration := shown.narrate():
-        yield f"<figure>{svg(narration)}</figure>"
+    yield re.sub(r"\bstep (\d+)", rf'<a href="#{label}/\1">step \1</a>', table(shown.rows))
+    if shown.traceback:
+        lines = "".join(f"<span>{text(line)}</span>" for line in shown.traceback)
+        caption = "<figcaption>Traceback, most recent call last</figcaption>"
+        yield f'<figure class="excerpt">{caption}<pre>{lines}</pre></figure>'
+    if others := [(name, other) for name, other in finding.reproductions.items() if name != label]:
+        links = "".join(f'<li><a href="#{name}/">{name}</a>: {text(other.summary)}</li>' for name, other in others)
+        yield f"<details><summary>{counted(len(others), 'other variant')}</summary><ul>{links}</ul></details>"
     if shown.saved:
-        yield f"<details><summary>The {shown.size}{report.listing}</summary><ol>"
-        for number, step in shown.numbered_steps:
-            heading = step.heading and f"<b>{text(step.heading)}</b><br>"
-            yield f"<li value={number}>{heading}{text(step.text).replace('-&gt;', '→')}</li>"
-        yield "</ol></details>"
         name = shown.file_name(label)
         command = text(report.replay_command(name))
         yield f'<p class="quiet">To repeat <a href="{name}">this schedule</a>: <code>{command}</code></p>'
     elif shown.command:
         yield f'<p class="quiet">To repeat it: <code>{text(shown.command)}</code></p>'
+    if shown.narration and shown is finding.main:  # many CI systems show their artifacts without scripts
+        yield f"<noscript><figure>{svg(shown.narration)}</figure></noscript>"
+    yield "</section>"

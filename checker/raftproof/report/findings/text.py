@@ -4,16 +4,22 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
+from raftproof.findings.symptoms import VIOLATIONS
+from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding
 from raftproof.report.findings.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
+from raftproof.report.steps_text import server_lines, story_lines
 from raftproof.wording import join_lines
 from raftproof.wrapping import text_columns, wrapped
 
 INDENT = "   "
 
-SHOWN_FIRST = 10
-SHOWN_LAST = 40
-"""How many steps are shown at the beginning and at the end of a long schedule."""
+FULL_STEPS = 60
+BRIEF_STEPS = 34
+MIN_BRIEF_STEPS = 18
+"""How many steps of a long story are shown. In a brief report, each further finding takes the room of two steps."""
+
+BRIEF_VARIANTS = 2
+BRIEF_TRACEBACK_LINES = 12
 
 MIN_TEXT_COLUMNS = 28
 """A label that would leave less room than this for the text of its row gets a line of its own."""
@@ -22,27 +28,47 @@ MIN_TEXT_COLUMNS = 28
 def report_text(report: FindingsReport, directory: Path | None = None, is_brief: bool = False) -> str:
     """Return the verdict, the findings, and what was tested. `directory` is the target of --save.
 
-    A brief report shows all findings, but only summarizes what was tested. Every report but a brief "accept" may be
-    longer than the screen, so it ends with the list of findings and the verdict again.
+    A brief report lists the findings, tells the story of the first, and only summarizes what was tested. Every report
+    but a brief "accept" may be longer than the screen, so it ends with the verdict again.
     """
     judgement = report.judgement
     columns = text_columns()
     blocks = [verdict_lines(judgement)]
     blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
-    if report.preface:
-        blocks.append([report.preface[0], *row_lines(report.preface[1], columns)])
-    blocks += [list(finding_lines(finding, columns)) for finding in report.findings]
+    blocks.append(list(list_lines(report)) if len(report.findings) > 1 else [])
     if is_brief:
+        steps = max(MIN_BRIEF_STEPS, BRIEF_STEPS - 2 * len(report.findings[1:]))
+        blocks += [list(finding_lines(finding, columns, steps)) for finding in report.findings[:1]]
+    else:
+        blocks += [list(finding_lines(finding, columns)) for finding in report.findings]
+    is_rejection = is_brief and judgement.verdict == "reject"
+    if report.self_check and not is_rejection:
+        blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
+    if is_rejection:
+        blocks.append(list(rejection_lines(report)))
+    elif is_brief:
         blocks.append(list(overview_lines(report)))
     else:
-        blocks += coverage_blocks(report, columns)
+        blocks += [*coverage_blocks(report, columns), list(list_lines(report))]
     if is_brief and judgement.is_accepted:
         blocks = [blocks[0], [line for block in blocks[1:] for line in block] + list(next_steps(report, directory))]
     else:
-        titles = [line for finding in report.findings for line in wrapped(finding.main.title, f"{finding.number:3}. ")]
-        blocks.append(["Findings:", *titles] if titles else [])
         blocks.append([*verdict_lines(judgement), *next_steps(report, directory)])
     return "\n\n".join(join_lines(block) for block in blocks if block)
+
+
+def list_lines(report: FindingsReport) -> Iterator[str]:
+    if report.findings:
+        yield "Findings, the most severe first:"
+    for finding in report.findings:
+        yield from wrapped(f"{finding.main.title} ({finding.main.outline})", f"{finding.number:3}. ")
+
+
+def rejection_lines(report: FindingsReport) -> Iterator[str]:
+    """What was not tested matters little once the library is rejected. But a faulty adapter might be the reason."""
+    if report.self_check and report.self_check[1]:
+        yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")
+    yield "For all stories, and for what was tested, add --verbose." if len(report.findings) > 1 else VERBOSE_HINT
 
 
 def overview_lines(report: FindingsReport) -> Iterator[str]:
@@ -76,33 +102,24 @@ def row_lines(rows: Sequence[ReportRow], columns: int) -> Iterator[str]:
             yield from wrapped(line[start.end() :], INDENT * 2 + start[0], columns=columns)
 
 
-def finding_lines(finding: ShownFinding, columns: int) -> Iterator[str]:
-    main = finding.main
+def finding_lines(finding: ShownFinding, columns: int, brief_steps: int | None = None) -> Iterator[str]:
+    """Yield a finding with its story. With `brief_steps`, the story has about that many steps, and fewer details."""
+    main, is_brief = finding.main, brief_steps is not None
     yield from wrapped(main.title, f"{finding.number}. ", columns=columns)
     yield from wrapped(main.reason, INDENT, columns=columns)
     variants = [ReportRow(f"also {name}", variant.summary) for name, variant in finding.variants]
+    if is_brief and len(variants) > BRIEF_VARIANTS:
+        variants[BRIEF_VARIANTS - 1 :] = [ReportRow("also", f"{len(variants) - BRIEF_VARIANTS + 1} more variants")]
     yield from row_lines([*main.rows, *variants], columns)
-    yield from schedule_lines(main, columns)
+    if main.narration:
+        yield from story_lines(main.narration, brief_steps or FULL_STEPS, columns, is_brief)
+    if main.traceback:  # unwrapped, so that a terminal can open the files
+        yield f"{INDENT}Traceback (most recent call last):"
+        yield from (f"{INDENT}  {line}" for line in main.traceback[-BRIEF_TRACEBACK_LINES if is_brief else 0 :])
+    elif main.narration and finding.kind in VIOLATIONS:
+        yield from (f"  {line}" for line in server_lines(main.narration, columns=columns - 2))
     if main.command:  # on one line, to be copied
         yield f"{INDENT}To repeat it: {main.command}"
-    if main.end:
-        yield f"{INDENT}At the end (log entries are shown as term:data):"
-        for server in main.end:
-            yield from wrapped(server, INDENT + "  ", INDENT + "     ", columns)
-
-
-def schedule_lines(shown: ShownReproduction, columns: int) -> Iterator[str]:
-    folded = sum(not step.text for step in shown.steps[: shown.found.length])
-    hidden = range(SHOWN_FIRST, shown.found.length - folded - SHOWN_LAST)
-    for position, (number, (text, heading, marks)) in enumerate(shown.numbered_steps):
-        if position not in hidden or marks:
-            yield from wrapped(heading, INDENT, columns=columns)
-            yield from wrapped(text, f"{INDENT}{number:3}. ", columns=columns)
-        elif position == hidden.start:
-            yield f"{INDENT}     ... the HTML report (--save) shows all {shown.size}"
-        for mark in marks:
-            yield from wrapped(mark, f"{INDENT}     ✗ ", columns=columns)
-    yield from wrapped(shown.ending, INDENT, columns=columns)
 
 
 def next_steps(report: FindingsReport, directory: Path | None) -> Iterator[str]:
@@ -112,4 +129,4 @@ def next_steps(report: FindingsReport, directory: Path | None) -> Iterator[str]:
     if first and first.saved and directory is not None:
         yield f"To repeat finding 1: {report.replay_command(directory / first.file_name('1'))}"
     elif first and first.saved:
-        yield "To get pictures and replayable schedules, add --save DIR."
+        yield "To step through the findings in a browser, and to replay them, add --save DIR."

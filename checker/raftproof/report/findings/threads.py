@@ -9,7 +9,6 @@ from raftproof.junit import JunitCase
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
-    ListedStep,
     ReportRow,
     ShownReproduction,
     describe_cluster_sizes,
@@ -18,8 +17,7 @@ from raftproof.report.findings.content import (
     shown_findings,
     statistics_remark,
 )
-from raftproof.report.narration.threads import TimelineNarrator, shown_state
-from raftproof.threads.events import command_name, server_name
+from raftproof.report.narration.threads import TimelineNarrator
 from raftproof.threads.reproductions import FEATURES, RunReproduction
 from raftproof.threads.verdict import ThreadsJudgement
 from raftproof.wording import counted, listed, name_the_server
@@ -42,7 +40,6 @@ def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: 
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement, is_lab=is_lab)),
         sections=[*sampled, *left_out_sections(judgement)],
         overview=overview,
-        listing=" as text",
         checks=[JunitCase("sampled", part) for part in judgement.sampled if not judgement.findings],
         details={
             "sampled": [{"name": part, "runs": runs} for part, runs in judgement.sampled.items()],
@@ -55,14 +52,9 @@ def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: 
 def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_lab: bool) -> ShownReproduction:
     narrator = TimelineNarrator(found)
     narration = narrator.narration
-    marks = {narrator.numbers[number]: (f"deviates: {each.guard}",) for number, each in found.causes}
-    steps = [
-        ListedStep(f"{server_name(step.lane)} {step.text}", step.heading and f"{step.heading}.", marks.get(number, ()))
-        for number, step in enumerate(narration.steps, 1)
-    ]
-    guards = [{"guard": each.guard, "event": narrator.numbers[number]} for number, each in found.causes]
+    guards = [{"guard": each.guard, "step": narrator.numbers[number]} for number, each in found.causes]
     title = title_of(found)
-    size = counted(len(steps), "event")
+    size = counted(len(narration.steps), "step")
     rows = [*cause_rows(found, narrator), *circumstance_rows(found, is_lab), *origin_rows(found, judgement)]
     return ShownReproduction(
         found,
@@ -71,15 +63,12 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
         summary=f"{title}{(found.needs and f', with {listed(found.needs)}') or ''} ({size})",
         size=size,
         rows=[*rows, *(advice_rows(found, judgement) if is_lab else ())],
-        steps=steps,
-        end=[server_text(found, server) for server in range(len(found.end))],
-        narrate=lambda: narration,
+        narration=narration,
         saved=found.saved,
         details={
             "causes": guards if found.symptom.kind == "safety" else [],
             "deviations": guards,
             "found_by": found.found_by,
-            "events": [step.text for step in steps],
             "schedule": found.schedule,
             **({"course_faults_suffice": not found.harsh_needs} if is_lab else {}),
         },
@@ -105,14 +94,14 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
         moment = found.timeline[number - 1]
         # A change of the state is seen only at the end of its critical section.
         place = moment.place and f", {'in the code leading up to' if moment.input else 'at'} {moment.place}"
-        where = f"in event {narrator.numbers[number]}{place}"
+        where = f"in step {narrator.numbers[number]}{place}"
         reason = name_the_server(deviation.first.reason)
         yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}: {reason}. This happens {where}.")
     if is_safety and not found.causes:
-        yield ReportRow("cause", "unknown: the violation could not be traced to a single event")
+        yield ReportRow("cause", "unknown: the violation could not be traced to a single step")
     for event in found.events:
         if event.kind == "unreadable":
-            yield ReportRow("state", f"unknown, so the events omit logs and commits: {event.text}")
+            yield ReportRow("state", f"unknown, so each log shows only the applied commands: {event.text}")
 
 
 def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRow]:
@@ -141,16 +130,3 @@ def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
         yield ReportRow("advice", "no run has applied a command; if you have done only the elections, use --part A")
     elif seen.get("commits") and not seen.get("commits found on disks") and FEATURES["crash"] in found.needs:
         yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, use --part B")
-
-
-def server_text(found: RunReproduction, server: int) -> str:
-    view = found.end[server]
-    history = [event.kind for event in found.events if event.server == server and event.kind in ("start", "crash")]
-    role = "crashed" if history[-1:] == ["crash"] else view.role
-    state = shown_state(view)
-    cut = ["..."] if state.offset > view.offset else []
-    entries = [f"{entry.term}:{command_name(entry.command, no_op='no-op')}" for entry in view.log[state.offset :]]
-    log = "[" + ", ".join([*cut, *entries]) + "]"
-    earlier = f", snapshot up to entry {view.offset}" if view.offset else ""
-    known = f"commit {state.commit}, log" if found.is_readable else "applied"
-    return f"{server_name(server)}: {role}, term {state.term}, {known} {log}{earlier}"

@@ -1,4 +1,4 @@
-"""Narrates the recordings of other implementations: traces, and the schedules of an adapter.
+"""Narrates the traces of other implementations.
 
 A trace can have millions of steps, and it records only the changes of each log. So the steps are collected while the
 validator, which knows the whole logs, goes through the trace, and only the last ones are kept.
@@ -6,18 +6,13 @@ validator, which knows the whole logs, goes through the trace, and only the last
 
 from collections import defaultdict, deque
 from collections.abc import Hashable, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec.structs import astuple
-
 from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.errors import UsageError
 from raftproof.judgement import Violation
 from raftproof.oracle import steps as trace
-from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
@@ -34,8 +29,6 @@ from raftproof.report.narration.records import (
     ShownState,
 )
 from raftproof.report.narration.sentences import add_sentence, message_text
-from raftproof.wording import listed
-from raftspec.properties import NO_PANIC
 
 MAX_STEPS = 300
 """A narration has the last steps of a trace."""
@@ -108,8 +101,7 @@ def content_of(message: RecordedMessage) -> Hashable:
 class TraceWindow:
     """Keeps the last steps of a trace, up to step number `end`, while the trace is judged."""
 
-    def __init__(self, end: int | None = None, is_lagging: bool = False) -> None:
-        self._is_lagging = is_lagging
+    def __init__(self, end: int | None = None) -> None:
         self._end = end
         self._steps: deque[ValidatedStep] = deque()
         self._earlier: dict[str, ValidatedStep] = {}  # the last step of each server before the window
@@ -175,7 +167,7 @@ class TraceWindow:
         members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
         if step.event == "propose" and members:
             told.text = f"changes the membership to {members[-1]}"
-        add_sentence(told, before or NEW_SERVER, step, self._is_lagging)
+        add_sentence(told, before or NEW_SERVER, step)
         return told
 
     def _state_after(self, judged: ValidatedStep) -> ShownState:
@@ -250,61 +242,3 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
     if judgement.violation and skipped + len(narration.steps) > judgement.checked:
         add_violation(narration, judgement.violation.rule, judgement.violation.reason)
     return narration
-
-
-def narrate_schedule(saved: SavedSchedule) -> Narration:
-    """Narrate the steps that an implementation took in a schedule. Raises UsageError if they contradict themselves."""
-    validator = TraceValidator(saved.header, saved.network)
-    window = TraceWindow(is_lagging=saved.options.lagging_apply)
-    with suppress(InconclusiveError):
-        for step in saved.trace:
-            violation = validator.step(step)
-            window.add(validator, step)
-            if violation:
-                break
-    footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
-    narration = window.narration("The implementation stops after these steps", footer)
-    if saved.failed is not None and saved.failed.server in narration.lanes:
-        add_failed_request(narration, saved)
-    elif saved.down is not None:
-        add_standstill(narration, saved)
-    elif saved.rule == NO_PANIC.name:
-        narration.explanation = saved.reason
-    else:
-        add_violation(narration, saved.rule, saved.reason)
-    return narration
-
-
-def add_failed_request(narration: Narration, saved: SavedSchedule) -> None:
-    """Add the request for which the adapter has reported no step: it has failed, or has done nothing."""
-    assert saved.failed is not None
-    server, input, message_id = astuple(saved.failed)
-    lane = narration.lanes.index(server)
-    told = NarratedStep(lane, "input", input, input, narration.final_states()[lane])
-    shown = saved.trace[narration.skipped : narration.skipped + len(narration.steps)]
-    for number, step in enumerate(shown, 1):
-        for message in step.sends:
-            if message.id == message_id and message.sender in narration.lanes:
-                told.kind = "receive"
-                told.message = len(narration.messages)
-                source = narration.lanes.index(message.sender)
-                narration.messages.append(ShownMessage(source, lane, number, message.term, message_text(message)))
-    narration.steps.append(told)
-    add_violation(narration, saved.rule, saved.reason)
-
-
-def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
-    """Mark where the faults end, and the steps that repeat."""
-    last = narration.skipped + len(narration.steps)
-    loop_start = last if saved.loop_start is None else saved.loop_start
-    stay = f"; {listed(saved.down)} {'stays' if len(saved.down) == 1 else 'stay'} down" if saved.down else ""
-    headings = {loop_start: "These steps repeat"}
-    headings[saved.recovery_start or 0] = f"No more faults{stay}" + (
-        ". These steps repeat" if saved.recovery_start == loop_start else ""
-    )
-    for number, step in enumerate(narration.steps, narration.skipped):
-        step.heading = headings.get(number, "")
-        step.repeats = number >= loop_start
-    narration.title = f"The cluster stalls: {saved.rule} is violated"
-    ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
-    narration.explanation = f"{ending}: {saved.reason}."

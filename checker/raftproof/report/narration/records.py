@@ -7,6 +7,8 @@ from typing import Literal, NamedTuple
 
 from msgspec import Struct, field
 
+from raftproof.wording import server_phrase
+
 COMMITTED_LANE = -1
 """In a `Place`: the log of all entries that any server has ever committed."""
 
@@ -14,7 +16,7 @@ WHOLE_SERVER = 0
 """In a `Place`: the server itself, not one of its entries."""
 
 DOWN = "down"
-"""The role of a process that the user of the explorer keeps down."""
+"""The role of a process that has crashed, or that the user of the explorer keeps down."""
 
 
 class ShownEntry(NamedTuple):
@@ -34,7 +36,8 @@ class Place(NamedTuple):
 class ShownState(Struct, frozen=True, omit_defaults=True):
     """The state of a process. `role` and `term` give its lane a width and a colour.
 
-    A Raft server has a `log`, which begins after index `offset`. Other processes have `fields` instead.
+    A Raft server has a `log`, which begins after index `offset`. Other processes have `fields` instead. The earlier
+    entries are in a snapshot if `has_snapshot`, and else left out only for lack of room.
     """
 
     role: str
@@ -44,6 +47,7 @@ class ShownState(Struct, frozen=True, omit_defaults=True):
     offset: int = 0
     commit: int = 0
     fields: dict[str, str] | None = None
+    has_snapshot: bool = True
 
     @property
     def last(self) -> int:
@@ -158,7 +162,7 @@ class Narration(Struct):
 
     def sentence(self, step: NarratedStep, text: str | None = None) -> str:
         """Return the text of a step, or another one, after the name of its process."""
-        return f"{self.lanes[step.lane]} {step.text if text is None else text}".lstrip()
+        return f"{server_phrase(self.lanes[step.lane])} {step.text if text is None else text}".lstrip()
 
     def mark_loop(self, start: int, heading: str) -> None:
         """Mark the steps after the first `start` ones as a loop."""

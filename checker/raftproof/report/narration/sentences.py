@@ -9,6 +9,7 @@ The sentences for inputs of the model, such as a crash, a read or a leadership t
 
 from raftproof.oracle import steps as trace
 from raftproof.report.narration.records import NarratedStep, ShownState
+from raftproof.wording import server_phrase
 
 
 def entries_text(first: int, last: int) -> str:
@@ -43,10 +44,10 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
     return f"a {type(message).__name__} message"
 
 
-def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, is_lagging: bool = False) -> None:
+def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, applies_later: bool = False) -> None:
     """Describe a step by its effect. For other events than messages and timeouts, the text stays.
 
-    `is_lagging` says that state machines apply entries in steps of their own, not when the entries are committed.
+    With `applies_later`, a follower is said to apply entries only if the step reports that.
     """
     after = told.state
     is_elected = after.role == "leader" and (before.role, before.term) != ("leader", after.term)
@@ -55,35 +56,59 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
     if is_elected:
         is_refused = getattr(step.message, "granted", True) is False
         by = "after a refusal from" if is_refused else "after a vote from"
-        voter = f" {by} {step.message.sender}" if step.message else ""
+        voter = f" {by} {server_phrase(step.message.sender)}" if step.message else ""
         told.text = f"becomes leader of term {after.term}{voter}"
         told.badge = after.term
     elif step.message:
         told.text = received_text(before, after, step.message, step.sends)
-    elif any(isinstance(sent, trace.PreVote) for sent in step.sends) and step.event in ("timeout", "other"):
-        told.text = "asks for pre-votes"
-    elif step.event == "timeout":
-        effects = {"candidate": f"starts an election for term {after.term}", "pre-candidate": "asks for pre-votes"}
-        told.text = effects.get(after.role, "times out, but starts no election")
-    elif is_lagging and step.event == "other" and step.applied and step.applied.entries:
-        told.text = f"applies {entries_text(step.applied.keep + 1, step.applied.keep + len(step.applied.entries))}"
+    else:
+        told.text = unprompted_text(step, applies_later) or told.text
     if after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
         if has_led and isinstance(step.message, trace.AppendEntriesResponse) and step.message.success:
-            told.text = f"commits {entries} after an acknowledgement from {step.message.sender}"
+            told.text = f"commits {entries} after an acknowledgement from {server_phrase(step.message.sender)}"
         else:
-            effect = f"{'commits' if commits or is_lagging else 'applies'} {entries}"
+            # A step that reports its state machine may show that it lags.
+            is_applied = step.applied is not None or not applies_later
+            effect = f"{'applies' if is_applied and not commits else 'commits'} {entries}"
             told.text = f"{told.text} and {effect}" if told.text else effect
     if step.message and before.role != "follower" and after.role == "follower":
         told.text += " and steps down"
+    if step.failed_call and is_elected:
+        told.text += f" when {failed_call_text(step)}"
+    elif step.timer and not step.failed_call:
+        told.text += f" (timer: {step.timer})"
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
+
+
+def unprompted_text(step: trace.TraceStep, applies_later: bool) -> str:
+    """Describe a step without a message, unless its input says more than its effect."""
+    if step.failed_call:
+        return f"sees that {failed_call_text(step)}"
+    is_timer = step.event in ("timeout", "other")
+    if is_timer and any(isinstance(sent, trace.PreVote) for sent in step.sends):
+        return "asks for pre-votes"
+    if step.event == "timeout":
+        asks = any(isinstance(sent, trace.RequestVote) for sent in step.sends)
+        effects = {"candidate": f"starts an election for term {step.state.term}", "pre-candidate": "asks for pre-votes"}
+        otherwise = f"asks for votes as a {step.state.role}" if asks else "times out, but starts no election"
+        return effects.get(step.state.role, otherwise)
+    if applies_later and is_timer and step.applied and step.applied.entries:
+        return f"applies {entries_text(step.applied.keep + 1, step.applied.keep + len(step.applied.entries))}"
+    return ""
+
+
+def failed_call_text(step: trace.TraceStep) -> str:
+    assert step.failed_call is not None
+    call = f"{type(step.failed_call).__name__} call to {server_phrase(step.failed_call.to)}"
+    return f"its {call} {'times out' if step.timer else 'fails'}"
 
 
 def received_text(
     before: ShownState, after: ShownState, message: trace.Message, sends: tuple[trace.Message, ...]
 ) -> str:
-    sender = message.sender
-    answer = next((sent for sent in sends if sent.to == sender), None)
+    sender = server_phrase(message.sender)
+    answer = next((sent for sent in sends if sent.to == message.sender), None)
     received = f"{message_text(message)} from {sender}"
     match message, answer:
         case trace.RequestVote(), trace.RequestVoteResponse(granted=True):
@@ -93,8 +118,8 @@ def received_text(
         case _ if message.term < before.term:
             return f"gets {received}, sent in the old term {message.term}"
         case trace.RequestVote() | trace.PreVote(), _:
-            has_voted = after.vote not in ("", sender) and after.term == message.term
-            reason = f": it has already voted for {after.vote}" if has_voted else ""
+            has_voted = after.vote not in ("", message.sender) and after.term == message.term
+            reason = f": it has already voted for {server_phrase(after.vote)}" if has_voted else ""
             return f"does not vote for {sender} in term {message.term}{reason}"
         case trace.AppendEntries(), trace.AppendEntriesResponse(success=False):
             previous = f"entry {message.prev_index} of term {message.prev_term}"

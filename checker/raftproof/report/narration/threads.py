@@ -3,9 +3,11 @@
 import re
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from raftproof.oracle import steps as trace
 from raftproof.report.narration.recordings import MAX_ENTRIES, NEW_SERVER, add_violation
-from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
+from raftproof.report.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.report.narration.sentences import add_sentence, entries_text, message_text
 from raftproof.threads.diagnosis.causes import STATE_MACHINE_RULES
 from raftproof.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
@@ -52,9 +54,8 @@ def holds_entries(view: ObservedState, request: trace.AppendEntries) -> bool:
 def shown_state(view: ObservedState, is_complete: bool = False) -> ShownState:
     offset = view.offset if is_complete else max(view.offset, len(view.log) - MAX_ENTRIES)
     log = tuple(ShownEntry(entry.term, command_name(entry.command)) for entry in view.log[offset:])
-    return ShownState(
-        view.role, view.term, "" if view.vote == NOBODY else server_name(view.vote), log, offset, view.commit
-    )
+    vote = "" if view.vote == NOBODY else server_name(view.vote)
+    return ShownState(view.role, view.term, vote, log, offset, view.commit, has_snapshot=offset == view.offset)
 
 
 def network_text(event: RunEvent) -> str:
@@ -186,15 +187,17 @@ class TimelineNarrator:
             told.text += f", after {duration_text(event.time - pauses[-1].time)}"
         if event.kind == "crash":
             told.kind = "crash"
+            told.state = replace(told.state, role=DOWN)
 
     def _add_faults(self) -> None:
         found, narration = self._found, self.narration
         for number, deviation in found.causes:
             step = narration.steps[self.numbers[number] - 1]
-            step.notes.append(Note("", f"Raft forbids this: {deviation.guard}", deviation.first.reason))
+            step.notes.append(Note("", f"Raft forbids this ({deviation.guard})", deviation.first.reason))
         if found.symptom.kind == "standstill":
             narration.title = f"The cluster stalls: {found.symptom.rule} is violated"
             narration.explanation = f"{found.found.reason}."
+            narration.violated = found.symptom.rule
         else:
             add_violation(narration, found.symptom.rule, found.found.reason)
 

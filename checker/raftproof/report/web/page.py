@@ -75,8 +75,28 @@ def drawing_of(diagram: Diagram) -> str:
 
 
 def html(page: Page) -> str:
-    """Return a complete HTML file. Its policy lets only its own script run, and only a live page make requests."""
-    is_live = page.options is not None
+    """Return a complete HTML file for one behaviour."""
+    return document(to_json(page), is_live=page.options is not None)
+
+
+def findings_html(title: str, pages: Mapping[str, Page], above: str, below: str) -> str:
+    """Return a complete HTML file with several behaviours, of which the reader sees one at a time.
+
+    Args:
+        title: The title of the file, as HTML.
+        pages: The behaviours by their labels, such as "1b". A link to `#LABEL/` or `#LABEL/STEP` chooses one.
+        above: HTML to show above the behaviour. An element with `data-finding="LABEL"` is shown only with that label.
+        below: HTML to show below it.
+    """
+    data = ",".join(f"[{json.dumps(label)},{to_json(page)}]" for label, page in pages.items())
+    above, below = (f'<div class="report">{part}</div>' for part in (above, below))
+    return document(f"[{data}]", title=title, above=above, below=below, style=static_file("findings.css"))
+
+
+def document(
+    data: str, is_live: bool = False, title: str = "raftproof", above: str = "", below: str = "", style: str = ""
+) -> str:
+    """Fill in `static/page.html`. Its policy lets only its own script run, and only a live page make requests."""
     modules = ("elements.js", "steps.js", "panel.js", *(("faults.js", "explorer.js") if is_live else ("report.js",)))
     script = re.sub(r"^import .*\n", "", "\n".join(map(static_file, modules)), flags=re.MULTILINE)
     digest = b64encode(sha256(script.encode()).digest()).decode()
@@ -85,9 +105,12 @@ def html(page: Page) -> str:
         policy += "; connect-src 'self'"
     return static_file("page.html").format(
         policy=policy,
-        style=colour_rules() + static_file("page.css"),
+        title=title,
+        style=colour_rules() + static_file("page.css") + style,
+        above=above,
+        below=below,
         definitions=definitions(),
-        data=to_json(page),
+        data=data,
         script=script,
     )
 

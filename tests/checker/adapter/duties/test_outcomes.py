@@ -27,7 +27,7 @@ from raftproof.adapter.suite.collecting import recoveries_after
 from raftproof.errors import UsageError
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
-from raftproof.report.narration.recordings import narrate_schedule
+from raftproof.report.narration.schedules import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, replayed, sampled, schedule_of
 from tests.checker.adapter.duties.variants import VARIANTS, ForgetsReads, SkipsPreVote, adapter_of
 
@@ -75,12 +75,12 @@ def test_a_neglect_is_explained_and_counted() -> None:
     assert judgement.verdict == "deviates"
     assert "1. neglected duty: forward-writes server 2 does not forward a write to its leader, server 1" in text
     assert "neglected 1 of 1 time: a follower at propose" in text
-    assert "neglects: forward-writes" in text
+    assert "✗ This step neglects the duty forward-writes" in text
 
 
 def test_the_picture_marks_the_request_for_which_nothing_happened() -> None:
     last = narrate_schedule(judged_write("forward-writes").findings[0].main.saved).steps[-1]
-    assert last.text == "receives the write lost"
+    assert last.text == "receives the write lost, with no visible effect"
     assert "This step neglects the duty forward-writes" in str(last.notes)
 
 

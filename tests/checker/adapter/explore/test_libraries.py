@@ -17,7 +17,7 @@ from raftproof.model import Network
 from raftproof.raft import Bounds
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
-from raftproof.report.narration.recordings import narrate_schedule
+from raftproof.report.narration.schedules import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, mutant
 from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
 from tests.checker.adapter.test_recovery import NeverRests
@@ -140,11 +140,13 @@ def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
     judgement = judged(adapter_of(FailsAtAppendEntries))
     (finding,) = judgement.findings
     assert finding.kind == "panic"
-    shown = report_text(adapter_report(judgement)).partition("✗ it fails in this request")[0]
-    assert f"{finding.main.length}. server {finding.main.saved.failed.server} receives AppendEntries" in shown
+    server = finding.main.saved.steps[-1].server
+    shown = " ".join(report_text(adapter_report(judgement)).partition("✗ This step fails")[0].split())
+    assert f"{len(finding.main.saved.steps)}. server {server} gets " in shown
+    assert "because it receives AppendEntries" in shown
     narration = narrate_schedule(finding.main.saved)
     last = narration.steps[-1]
-    assert (last.kind, narration.lanes[last.lane]) == ("receive", finding.main.saved.failed.server)
+    assert (last.kind, narration.lanes[last.lane]) == ("receive", server)
     assert narration.messages[last.message].to == last.lane
 
 
@@ -191,4 +193,4 @@ def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
 
 def test_an_exploration_names_the_guard_of_a_deviation() -> None:
     judgement = judged(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
-    assert "deviates: lead-without-a-quorum" in report_text(adapter_report(judgement))
+    assert "Raft forbids this (lead-without-a-quorum)" in report_text(adapter_report(judgement))

@@ -14,6 +14,7 @@ from raftproof.adapter.protocol import ClusterOptions
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import replay
 from raftproof.kit import Cluster
+from raftproof.report.narration.schedules import narrate_schedule
 from tests.checker.adapter.adapters import is_rejected, replayed, responding, sampled, schedule_of
 from tests.checker.adapter.test_recovery import (
     IDLE,
@@ -244,7 +245,7 @@ def test_the_report_shows_the_logs_at_the_time_of_the_resignation() -> None:
 
     adapter = Cluster("", partial(ResignsAtSecondAnswer, Raft))
     finding, *_ = replayed(adapter, schedule_of(script, adapter)._replace(down=())).findings
-    assert finding.main.end[2].endswith("1:lost]")
+    assert narrate_schedule(finding.main.saved).final_states()[2].log[-1] == (1, "lost")
 
 
 def test_a_leader_may_step_down_before_a_quorum_has_answered_it() -> None:

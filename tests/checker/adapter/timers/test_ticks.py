@@ -1,5 +1,6 @@
 """Runs with ticks reveal faulty timers and leases, and accept correct ones."""
 
+import re
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, ClassVar
@@ -183,9 +184,7 @@ def test_a_lease_that_ignores_the_drift_gives_a_stale_read() -> None:
 
 def test_a_story_folds_idle_ticks() -> None:
     text = report_text(adapter_report(replayed(adapter_of(NotResetByHeartbeats), IDLE)))
-    assert "1. time passes: " in text
-    assert "     2. " not in text
-    assert "ticks and has an election timeout -> enters term 1" in text
+    assert re.search(r"  1\. server \d starts an election for term 1, after \d+ ticks", text)
 
 
 def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> None:

@@ -2,7 +2,7 @@
 import { byId, el, fill, onKeys, reveal } from "./elements.js";
 import { createFaults, showFaults } from "./faults.js";
 import { PLAY_PAUSE_MS, showPlaying, showPosition, showState } from "./panel.js";
-import { possibleDrawing, possibleRow, sentenceOf, showSteps } from "./steps.js";
+import { possibleDrawing, possibleRow, sentenceOf, showSteps, showVerdict } from "./steps.js";
 
 /** @type {Page} */
 let page = JSON.parse(byId("data").textContent ?? "");
@@ -129,7 +129,7 @@ function draw() {
   const others = branches.filter((branch) => !isPrefix(branch.ids, current.ids));
   branches = [current, ...others];
   const options = possibleSteps().filter((step) => showsMinor || !step.is_minor);
-  showSteps(page, (count) => `#${page.skipped + count}`);
+  for (const show of [showVerdict, showSteps]) show(page, (count) => `#${page.skipped + count}`);
   showFaults(page);
   const notices = page.notices ?? [];
   if (byId("notices").textContent !== notices.join("")) fill("notices", notices.map((text) => el("p", {}, text)));

@@ -125,9 +125,9 @@ function entry(old, now, index, isFaulty = false) {
   const [term, command] = after ?? before;
   const isChanged = `${before}` !== `${after}` || wasCommitted !== isCommitted;
   const facts = [isCommitted && "committed", after ? isChanged && "changed" : "deleted", isFaulty && "faulty"];
-  const title = [`entry ${index} of term ${term}`, command, ...facts].filter(Boolean).join(", ");
+  const title = [`entry ${index} of term ${term || "?"}`, command, ...facts].filter(Boolean).join(", ");
   return el("li", { class: ["entry", ...facts], style: `--term: ${colour(term)}`, title, "aria-label": title },
-    el("b", {}, `${term}`), el("span", {}, command));
+    el("b", {}, `${term || "?"}`), el("span", {}, command));
 }
 
 /** A section that stays open or closed from step to step.

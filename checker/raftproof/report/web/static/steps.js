@@ -8,16 +8,27 @@ if (theme === "light" || theme === "dark") document.documentElement.style.colorS
 
 const MAX_NAME_CHARACTERS = 24; // of all lanes together; longer names are written from top to bottom
 
-/** Show the verdict, the names of the lanes, the steps that were taken, and the footer.
- * @param {Page} page @param {(count: number) => string} linkTo returns the link to the state after some steps */
-export function showSteps(page, linkTo) {
-  const { title, explanation, cause, remarks, lanes, steps, footer, skipped } = page;
-  /** @param {string} text */
-  const linked = (text) => text.split(/(\bstep \d+)/i)
-    .map((part, index) => (index % 2 ? el("a", { href: linkTo(Number(part.slice(5)) - skipped) }, part) : part));
+/** @typedef {(count: number) => string} LinkTo returns the link to the state after some steps */
+
+/** Return a text in which each "step 3" is a link.
+ * @param {Page} page @param {LinkTo} linkTo @param {string} text */
+const withLinks = (page, linkTo, text) => text.split(/(\bstep \d+)/i)
+  .map((part, index) => (index % 2 ? el("a", { href: linkTo(Number(part.slice(5)) - page.skipped) }, part) : part));
+
+/** Show the title of a behaviour, and the paragraphs that explain it.
+ * @param {Page} page @param {LinkTo} linkTo */
+export function showVerdict(page, linkTo) {
+  const { title, explanation, cause, remarks } = page;
   const paragraphs = [explanation, cause ? `Cause: ${cause.text}` : "", ...remarks].filter(Boolean);
   document.title = `${title} · raftproof`;
-  fill("verdict", el("h1", {}, linked(title)), paragraphs.map((text) => el("p", {}, linked(text))));
+  fill("verdict", el("h1", {}, withLinks(page, linkTo, title)),
+    paragraphs.map((text) => el("p", {}, withLinks(page, linkTo, text))));
+}
+
+/** Show the names of the lanes, the steps that were taken, and the footer.
+ * @param {Page} page @param {LinkTo} linkTo */
+export function showSteps(page, linkTo) {
+  const { lanes, steps, footer, skipped } = page;
   byId("diagram").style.setProperty("--lane-count", `${lanes.length}`);
   byId("diagram").style.setProperty("--digits", `${Math.max(2, String(skipped + steps.length).length)}`);
   byId("lanes").classList.toggle("upright", lanes.some((name) => name.length * lanes.length > MAX_NAME_CHARACTERS));
@@ -28,7 +39,8 @@ export function showSteps(page, linkTo) {
   fill("stuck-run", page.stuck_run.map((line) => {
     const text = line.trimStart();
     const classes = [text === line && "section", text.startsWith("- ") && "item", text.includes("[changed") && "differs"];
-    return el("p", { class: classes, style: `margin-left: ${line.length - text.length}ch` }, linked(text.replace(/^- /, "")));
+    const style = `margin-left: ${line.length - text.length}ch`;
+    return el("p", { class: classes, style }, withLinks(page, linkTo, text.replace(/^- /, "")));
   }));
   fill("legend", page.legend.map(([meaning, markup]) => {
     const symbol = el("span", { "aria-hidden": true });
@@ -40,7 +52,8 @@ export function showSteps(page, linkTo) {
 }
 
 /** @param {Page} page @param {NarratedStep} step */
-export const sentenceOf = (page, step) => `${page.lanes[step.lane]} ${step.text}`.trimStart();
+export const sentenceOf = (page, step) =>
+  `${page.lanes[step.lane].replace(/^\d+$/, "server $&")} ${step.text}`.trimStart();
 
 /** With shared variables, the name of an action does not tell its steps apart.
  * @param {Page} page @param {NarratedStep} step */
@@ -52,7 +65,7 @@ function takenRow(page, step, number, href) {
   return el("a", { href, id: `step-${number}`, class: ["row", step.is_key && "key", notes.length > 0 && "broken"] },
     el("span", { class: "number" }, `${page.skipped + number}`),
     el("span"),
-    el("span", { class: "text" }, step.repeats && step.heading && el("b", { class: "heading" }, `↻ ${step.heading}`),
+    el("span", { class: "text" }, step.heading && el("b", { class: "heading" }, `${step.repeats ? "↻ " : ""}${step.heading}`),
       `${sentenceOf(page, step)} `, changesOf(page, step), notes.map(({ title, text }) =>
       el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title}${text ? ":" : ""} `), text))));
 }
