@@ -19,6 +19,7 @@ import (
 var leftOut = []string{
 	"raft.logger", "raftLog.logger", "unstable.logger", "MemoryStorage.callStats",
 	"raft.randomizedElectionTimeout", "raft.electionElapsed", "server.config", "adapter.workarounds",
+	"raft.tick", // a method of the raft itself
 }
 
 // workarounds are ways in which an application can avoid the library's known bugs.

@@ -1,7 +1,7 @@
 // An adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
 "use strict";
 
-const { Server, serialized, serve } = require("../kits/js/kit");
+const { EventLoopServer, serialized, serve } = require("../kits/js/kit");
 const Channel = require("gaggle/channels/channel-interface");
 const Gaggle = require("gaggle/lib/gaggle");
 
@@ -26,7 +26,7 @@ function tracedFields(data) {
   }
 }
 
-class GaggleServer extends Server {
+class GaggleServer extends EventLoopServer {
   start() {
     const { name, firstMembers } = this.host;
     const channel = (this.channel = new Channel({ id: name }));
@@ -41,20 +41,8 @@ class GaggleServer extends Server {
     this.raft = new Gaggle({ id: name, channel, clusterSize: firstMembers.length });
   }
 
-  get isLeader() {
-    return this.state().role === "leader";
-  }
-
-  timeout() {
-    if (!this.isLeader) this.raft._electionTimeout.expire();
-  }
-
-  heartbeat() {
-    if (this.isLeader) this.raft._leaderHeartbeatInterval.expire();
-  }
-
   propose(value) {
-    if (this.isLeader) this.raft.append(value);
+    if (this.state().role === "leader") this.raft.append(value);
   }
 
   receive(sender, packet) {

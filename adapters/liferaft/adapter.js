@@ -1,7 +1,7 @@
 // An adapter for liferaft: see docs/findings/liferaft.md.
 "use strict";
 
-const { Server, serialized, serve } = require("../kits/js/kit");
+const { EventLoopServer, serialized, serve } = require("../kits/js/kit");
 const Raft = require("liferaft");
 const Log = require("liferaft/log");
 const memdown = require("memdown");
@@ -32,7 +32,7 @@ function tracedFields({ type, data, last }) {
 }
 
 /** A message has the packet of the library, and the callback of the call that it begins or answers. */
-class LiferaftServer extends Server {
+class LiferaftServer extends EventLoopServer {
   start() {
     this.raft = new Raft(this.host.name, { Log, adapter: () => memdown() });
     for (const to of this.host.firstMembers) {
@@ -45,21 +45,8 @@ class LiferaftServer extends Server {
     if (packet?.type) this.host.send(to, { packet: serialized(packet), ...call });
   }
 
-  get isLeader() {
-    return this.raft.state === Raft.LEADER;
-  }
-
-  timeout() {
-    const { election, heartbeat } = this.raft.timers.timers;
-    if (!this.isLeader) (election ?? heartbeat).timer.expire();
-  }
-
-  heartbeat() {
-    if (this.isLeader) this.raft.timers.timers.heartbeat.timer.expire();
-  }
-
   propose(value) {
-    if (this.isLeader) this.raft.command(value);
+    if (this.raft.state === Raft.LEADER) this.raft.command(value);
   }
 
   receive(sender, { packet, callback, isReply }) {

@@ -33,7 +33,10 @@ SLOW_TO_BUILD = ("go", "java", "rust")
 OUTSIDE_THE_SERVERS = {"play", "lease_free_reads", "pause", "resume"}
 """These never reach a kit's server. test_tapes.py tests the request "play"."""
 
-COVERED = set(OUTSIDE_THE_SERVERS)
+OF_EVENT_LOOPS = {"unreachable"}
+"""test_event_loops.py tests this request in the kits that have an event loop."""
+
+COVERED = OUTSIDE_THE_SERVERS | OF_EVENT_LOOPS
 
 Function = TypeVar("Function")
 
@@ -120,7 +123,7 @@ def test_a_kit_declares_everything(probe: Probe, language: str) -> None:
     response = probe.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("probe", f"{language} {__version__}")
     lacking = set() if language in ("go", "rust") else {"play"}
-    assert set(response.can) == set(get_args(Capability)) - lacking
+    assert set(response.can) == set(get_args(Capability)) - lacking - OF_EVENT_LOOPS
     assert response.options == {"limit": (2**40, 1), "offset": (7, 0, -1)}
     assert response.clock == DeclaredClock(1, 5, 9, 0.25)
     header = response.header
@@ -359,3 +362,19 @@ def test_a_kit_survives_failures_and_unknown_requests(probe: Probe) -> None:
     before, failure = probe.explore(*map(proposal, ("a", "panic", "b")))
     assert "the probe stops" in failure["error"]
     assert probe.explore(proposal("a")) == [before]
+
+
+def test_a_failure_has_its_traceback(probe: Probe, language: str) -> None:
+    probe.begin()
+    traceback = ask_adapter(probe, {"server": "1", **proposal("panic")}).traceback
+    if language != "c":  # which has no exceptions
+        source = next((ROOT / f"tests/data/kits/probe_{language}").rglob(traceback[-1].place.partition(":")[0]))
+        assert "the probe stops" in source.read_text().splitlines()[traceback[-1].line - 1]
+        assert traceback[-1].in_adapter
+
+
+def test_a_value_that_cannot_be_hashed_is_an_error_that_names_its_field(probe: Probe, language: str) -> None:
+    if language != "c":  # whose adapter lists the values itself
+        probe.begin()
+        request = {"do": "run", "server": "1", "history": [{"do": "restart"}], "inputs": [proposal("opaque")]}
+        assert re.match(r"cannot read .* (Probe|probe)\.opaque\b", probe.ask(request)["error"])

@@ -38,13 +38,6 @@ type cluster[M any] struct {
 	distinct *messages[M] // in "run"
 }
 
-// reportPanic turns a panic of the library into a response. It must be deferred.
-func reportPanic(result *response) {
-	if failure := recover(); failure != nil {
-		*result = response{Error: fmt.Sprint(failure)}
-	}
-}
-
 func (c *cluster[M]) respond(r request) (result response) {
 	defer reportPanic(&result)
 	switch r.Do {
@@ -140,6 +133,9 @@ func (c *cluster[M]) run(r request) (results []response) {
 	}
 	for _, input := range r.Inputs {
 		result := m.respond(input)
+		if result.isUnreadable {
+			panic(unreadable(result.Error))
+		}
 		if result.Steps == nil {
 			return append(results, result)
 		}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/hex"
 	"reflect"
+	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,8 +13,8 @@ import (
 
 // A dumper writes all that is reachable from a value as JSON, private fields included.
 //
-// Maps are sorted, and nil equals empty. Two pointers to one object look like two equal objects. Of a function, only
-// its code counts, not the variables that it has captured. The audit of the hashes tests whether that is enough.
+// Maps are sorted, and nil equals empty. Two pointers to one object look like two equal objects. The variables that a
+// closure has captured cannot be read, so a closure is an error unless its field is left out. Its code counts even then.
 type dumper struct {
 	leftOut   []string
 	essence   map[string]func(reflect.Value) any
@@ -24,7 +26,18 @@ type dumper struct {
 type field struct {
 	position int
 	label    string
+	onlyCode bool // a function whose captured variables are left out
 }
+
+// unreadable is the value of the panic for a state that cannot be hashed. The text names the field.
+type unreadable string
+
+func cannotRead(what, where string) unreadable {
+	field := strings.Trim(where, `":`)
+	return unreadable("cannot read " + what + " in " + field + ": if no step depends on it, add the field to LeftOut")
+}
+
+var closureName = regexp.MustCompile(`\.func\d|-fm$`)
 
 // A struct and its first field have the same address.
 type pointer struct {
@@ -56,6 +69,9 @@ func (d *dumper) dump(out []byte, v reflect.Value, where string) []byte {
 	case kind == reflect.String:
 		return appendText(out, v.String())
 	case kind == reflect.Func:
+		if !v.IsNil() && closureName.MatchString(runtime.FuncForPC(v.Pointer()).Name()) {
+			panic(cannotRead("the variables of the closure", where))
+		}
 		return strconv.AppendUint(out, uint64(v.Pointer()), 10)
 	case (kind == reflect.Pointer || kind == reflect.Interface) && v.IsNil():
 		return append(out, "null"...)
@@ -79,11 +95,15 @@ func (d *dumper) dump(out []byte, v reflect.Value, where string) []byte {
 	case kind == reflect.Struct:
 		out = append(out, '{')
 		for _, f := range d.fieldsOf(v.Type()) {
-			out = append(d.dump(append(out, f.label...), v.Field(f.position), f.label), ',')
+			value := v.Field(f.position)
+			if f.onlyCode {
+				value = reflect.ValueOf(value.Pointer())
+			}
+			out = append(d.dump(append(out, f.label...), value, f.label), ',')
 		}
 		return closed(out, '}')
 	}
-	panic("cannot read the " + v.Type().String() + " in " + where + " add it to LeftOut if no step depends on it")
+	panic(cannotRead("the "+v.Type().String(), where))
 }
 
 func (d *dumper) dumpPointer(out []byte, v reflect.Value, where string) []byte {
@@ -113,8 +133,8 @@ func (d *dumper) dumpMap(out []byte, v reflect.Value, where string) []byte {
 	return closed(out, ']')
 }
 
-// fieldsOf returns the fields of a struct that belong to the state. Locks are free between two steps, and the private
-// fields of a generated protobuf message are caches.
+// fieldsOf returns the fields of a struct that belong to the state. Locks are free between two steps, and a
+// generated protobuf message has two caches.
 func (d *dumper) fieldsOf(t reflect.Type) []field {
 	fields, isKnown := d.fields[t]
 	if !isKnown {
@@ -124,9 +144,11 @@ func (d *dumper) fieldsOf(t reflect.Type) []field {
 			f := t.Field(i)
 			isLock := f.Type.PkgPath() == "sync" && strings.HasSuffix(f.Type.Name(), "Mutex")
 			isHost := strings.HasPrefix(f.Type.String(), "*kit.Host[")
-			isCache := isProtobuf && !f.IsExported()
-			if name := owner + "." + f.Name; !isLock && !isHost && !isCache && !slices.Contains(d.leftOut, name) {
-				fields = append(fields, field{i, strconv.Quote(name) + ":"})
+			isCache := isProtobuf && (f.Name == "state" || f.Name == "sizeCache")
+			name := owner + "." + f.Name
+			isLeftOut := slices.Contains(d.leftOut, name)
+			if !isLock && !isHost && !isCache && (!isLeftOut || f.Type.Kind() == reflect.Func) {
+				fields = append(fields, field{i, strconv.Quote(name) + ":", isLeftOut})
 			}
 		}
 		d.fields[t] = fields

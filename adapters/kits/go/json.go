@@ -38,11 +38,14 @@ type response struct {
 	Kit         string           `json:"kit,omitempty"`
 	Steps       *[]step          `json:"steps,omitempty"`
 	Error       string           `json:"error,omitempty"`
+	Traceback   []frame          `json:"traceback,omitempty"`
 	Unsupported string           `json:"unsupported,omitempty"`
 	Results     []response       `json:"results,omitempty"`
 	Played      *[]playedTape    `json:"played,omitempty"`
 	Hash        []byte           `json:"hash,omitempty"`
 	Dump        json.RawMessage  `json:"dump,omitempty"`
+
+	isUnreadable bool // the error is about the hash, and no failure of the library
 }
 
 type header struct {

@@ -14,6 +14,9 @@ import java.util.function.BiFunction;
 final class Cluster {
     static final String KIT_VERSION = "0.1.0";
 
+    private static final Gson GSON = new GsonBuilder().serializeNulls()
+            .setFieldNamingPolicy(FieldNamingPolicy.LOWER_CASE_WITH_UNDERSCORES).create();
+
     /**
      * @param name the library and its version, for reports
      * @param network "duplicating", "unordered" or "fifo"
@@ -32,11 +35,22 @@ final class Cluster {
             this(name, network, configurationFrom, can, leftOut, server, Map.of(), null);
         }
 
+        /** For a library without membership changes, whose network may lose and reorder messages. */
+        Library(String name, List<String> can, BiFunction<Cluster, String, Server> server) {
+            this(name, "unordered", "applied", can, List.of(), server);
+        }
+
         /** Declares an option with the values that a run may draw, the default first. Include tiny limits. */
         Library withOption(String option, long... values) {
             var extended = new LinkedHashMap<>(options);
             extended.put(option, values);
             return new Library(name, network, configurationFrom, can, leftOut, server, extended, clock);
+        }
+
+        Library withCapability(String capability) {
+            var extended = new ArrayList<>(can);
+            extended.add(capability);
+            return new Library(name, network, configurationFrom, extended, leftOut, server, options, clock);
         }
 
         Library withClock(Clock timers) {
@@ -79,13 +93,11 @@ final class Cluster {
 
     /** Responds to the requests on stdin, until it ends. The library's own output goes to stderr. */
     void serve() throws Exception {
-        var gson = new GsonBuilder().serializeNulls()
-                .setFieldNamingPolicy(FieldNamingPolicy.LOWER_CASE_WITH_UNDERSCORES).create();
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         var output = new PrintStream(new BufferedOutputStream(new FileOutputStream(FileDescriptor.out)));
         System.setOut(System.err);
         for (String line; (line = input.readLine()) != null; output.flush()) {
-            var response = gson.toJson(respond(gson.fromJson(line, Request.class)));
+            var response = GSON.toJson(respond(GSON.fromJson(line, Request.class)));
             output.write((response + "\n").getBytes(StandardCharsets.UTF_8));
         }
         clear();
@@ -120,15 +132,18 @@ final class Cluster {
         return sent.shown().with("id", messages.size() - 1);
     }
 
-    static Json error(Throwable failure) {
-        return Json.of("error", failure + " at " + Arrays.stream(failure.getStackTrace()).findFirst().orElse(null));
+    /** Returns the response to a request that the kit makes by itself. */
+    Json ask(Json request) {
+        return respond(GSON.fromJson(GSON.toJsonTree(request), Request.class));
     }
 
     private Json respond(Request request) {
         try {
             return dispatch(request);
+        } catch (Dumper.UnreadableException failure) {
+            return Json.of("error", failure.getMessage());
         } catch (Throwable failure) {
-            return error(failure);
+            return Failures.describe(failure);
         }
     }
 
@@ -184,7 +199,7 @@ final class Cluster {
         return results;
     }
 
-    private void clear() throws Exception {
+    void clear() throws Exception {
         for (var server : servers.values()) server.discard();
         servers.clear();
         messages.clear();

@@ -1,6 +1,7 @@
 import java.lang.reflect.*;
 import java.time.temporal.*;
 import java.util.*;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.*;
 import java.util.concurrent.locks.*;
@@ -10,10 +11,17 @@ import java.util.stream.IntStream;
 /**
  * Writes all that is reachable from an object as JSON, private fields included.
  *
- * Hash tables are sorted. Two references to a small object look like two equal objects. Static fields do not count, nor
- * the callbacks of a future. The audit of the hashes tests whether that is enough.
+ * Hash tables are sorted. Two references to a small object look like two equal objects. Static fields do not count. The
+ * audit of the hashes tests whether that is enough.
  */
 final class Dumper {
+    /** Thrown for a value whose state cannot be read. The text names its field. */
+    static final class UnreadableException extends RuntimeException {
+        UnreadableException(String what, String field) {
+            super("cannot read " + what + " in " + field + ": if no step depends on it, add the field to leftOut");
+        }
+    }
+
     private record Named(String name, Field field) {}
 
     /** An object with more characters is written only once: each task of a library may refer to its whole server. */
@@ -94,18 +102,19 @@ final class Dumper {
         } else if (value instanceof AtomicReference<?> reference) {
             dump(reference.get(), where);
         } else if (value instanceof Future<?> future) {
-            dumpItems(outcomeOf(future), true, where);
+            dumpItems(outcomeOf(future, where), true, where);
         } else if (value instanceof Lock || value instanceof ReadWriteLock || value.getClass() == Object.class) {
             out.append("null"); // locks are free between two steps
         } else if (isPlain(value)) {
             appendText(value.toString());
         } else {
-            throw new IllegalArgumentException(
-                    "cannot read the " + value.getClass() + " in " + where + ": leave it out if no step depends on it");
+            throw new UnreadableException("the " + value.getClass().getName(), where);
         }
     }
 
-    private static List<?> outcomeOf(Future<?> future) {
+    private static List<?> outcomeOf(Future<?> future, String where) {
+        boolean hasNoCallbacks = future instanceof CompletableFuture<?> stage && stage.getNumberOfDependents() == 0;
+        if (!future.isDone() && !hasNoCallbacks) throw new UnreadableException("the callbacks of the future", where);
         try {
             return future.isDone() ? Arrays.asList("done", future.get()) : List.of();
         } catch (Exception failure) {

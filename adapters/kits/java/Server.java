@@ -3,6 +3,8 @@ import java.util.*;
 /**
  * A server of a library, with its disk and its state machine. The object outlives crashes. The hash covers all that
  * the fields of a subclass refer to. An exception means that the library has failed.
+ *
+ * If the library sets its own timers on executors, extend EventLoopServer instead.
  */
 abstract class Server {
     final Cluster cluster;
@@ -51,6 +53,11 @@ abstract class Server {
      */
     List<String> promises() {
         return List.of();
+    }
+
+    /** Returns the requests for which the library has no feature, such as "crash" without a disk, with the reasons. */
+    Map<String, String> unsupported() {
+        return Map.of();
     }
 
     // Optional: each needs the capability of its name.
@@ -153,22 +160,30 @@ abstract class Server {
     private int stored; // how many of them are on the disk
     private Cluster.Envelope received;
     private String read;
+    /** The fields "timer" and "failed_call" of the next step. */
+    Json cause = Json.of();
     private int effectsLeft = Integer.MAX_VALUE;
     private boolean hasLostWrite, isUp, isStarting, isReadingDisk, isReporting = true;
 
     // What raftproof knows of the server
-    private Json shown;
-    private List<Json> log = List.of(), machine = List.of();
+    Json shown;
+    List<Json> lastSent = List.of();
+    List<Json> machine = List.of();
+    private List<Json> log = List.of();
     private DiskState reportedDisk = new DiskState(0, null, List.of());
 
     Json respond(Cluster.Request request) {
+        var reason = unsupported().get(request.action());
+        if (reason != null) return Json.of("unsupported", reason);
         if (!IN_EVERY_ADAPTER.contains(request.action()) && !cluster.library.can().contains(request.action())) {
             return Json.of("unsupported", "this adapter does not know " + request.action());
         }
         try {
             return Json.of("steps", stepsOf(() -> take(request)));
+        } catch (Dumper.UnreadableException failure) {
+            throw failure;
         } catch (Throwable failure) {
-            return Cluster.error(failure);
+            return Failures.describe(failure);
         }
     }
 
@@ -189,7 +204,7 @@ abstract class Server {
         return steps;
     }
 
-    final void stop() throws Exception {
+    void stop() throws Exception {
         if (isUp) crash();
         isUp = false;
         refused.clear(); // a library may fail its requests as it shuts down, but a crash tells no client
@@ -210,9 +225,13 @@ abstract class Server {
         stop();
         isUp = isStarting = true;
         step("other", () -> {
-            start();
+            startLibrary();
             if (isStarting) show("start");
         });
+    }
+
+    void startLibrary() throws Exception {
+        start();
     }
 
     private void take(Cluster.Request request) throws Exception {
@@ -221,6 +240,12 @@ abstract class Server {
         hasLostWrite = false;
         read = request.read();
         received = request.action().equals("deliver") ? cluster.message(request.message()) : null;
+        execute(request);
+        received = null;
+        if (request.crashAfter() != null) stop();
+    }
+
+    void execute(Cluster.Request request) throws Exception {
         switch (request.action()) {
             case "restart" -> boot();
             case "crash" -> stop();
@@ -240,7 +265,22 @@ abstract class Server {
             case "complete" -> step("complete", this::completeWrite);
             case "fail" -> step("fail", this::failWrites);
         }
-        if (request.crashAfter() != null) stop();
+    }
+
+    /** Returns the messages that the present step has sent so far. */
+    final List<Json> sent() {
+        return outbox.stream().map(Cluster.Envelope::shown).toList();
+    }
+
+    /** Returns whether the present step has sent, answered, refused or begun to write anything. */
+    final boolean hasOutput() {
+        boolean hasWrites = !writes.isEmpty() && !cluster.begun.pendingWrites();
+        return hasWrites || !outbox.isEmpty() || !answers.isEmpty() || !refused.isEmpty();
+    }
+
+    /** Returns whether a simulated crash has cut the present request short. */
+    final boolean hasCrashed() {
+        return hasLostWrite || effectsLeft < 0;
     }
 
     private void completeWrite() throws Exception {
@@ -285,19 +325,23 @@ abstract class Server {
                     .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
                     .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
                     .with("refused", refused.isEmpty() ? null : List.copyOf(refused))
-                    .with("message", received == null ? null : received.shown());
+                    .with("message", received == null ? null : received.shown())
+                    .with("failed_call", cause.get("failed_call"));
             if (cluster.begun.pendingWrites()) {
                 effects.with("disk", diskChange(), "pending", writes.isEmpty() ? null : writes.size());
             }
             effects.values().removeIf(Objects::isNull);
             if (!effects.isEmpty() || !state.equals(shown) || !QUIET_EVENTS.contains(event)) {
+                effects.putAll(cause);
                 steps.add(effects.with("server", name, "event", event, "state", state));
             }
         }
         shown = state;
+        lastSent = sent();
         log = newLog;
         machine = newMachine;
         isStarting = false;
+        cause = Json.of();
         received = null;
         read = null;
         outbox.clear();
@@ -310,13 +354,14 @@ abstract class Server {
         var inMemory = state();
         var logInMemory = wholeLog(inMemory.number("last"));
         var machineInMemory = List.copyOf(applied());
-        crash();
-        writes.clear();
+        var refusals = List.copyOf(refused);
+        stop();
         effectsLeft = Integer.MAX_VALUE;
-        isReadingDisk = true;
-        start();
+        isUp = isReadingDisk = true;
+        startLibrary();
         isReadingDisk = false;
         outbox.clear();
+        refused.addAll(refusals);
         var saved = state();
         var savedLog = wholeLog(saved.number("last"));
         boolean isUnchanged = hasSameVote(saved, shown) && savedLog.equals(log);
@@ -328,6 +373,7 @@ abstract class Server {
         read = null;
         answers.clear();
         refused.clear();
+        cause = Json.of();
         if (isUnchanged) return;
         var vote = (String) saved.get("vote");
         var role = saved.number("term") > shown.number("term") && name.equals(vote) ? "candidate" : "follower";

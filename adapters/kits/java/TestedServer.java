@@ -31,7 +31,7 @@ abstract class TestedServer extends Server {
         try {
             return Json.of("steps", stepsOf(() -> step("other", () -> view(request.servers()))));
         } catch (Throwable failure) {
-            return Cluster.error(failure);
+            return Failures.describe(failure);
         }
     }
 

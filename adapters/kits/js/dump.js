@@ -1,49 +1,75 @@
-// The state of an object, found by reflection. JavaScript hides #private fields and the variables of closures.
+// The state of an object, found by reflection. JavaScript hides #private fields and the variables of closures, so each
+// of them is an error, unless the adapter lists it in `leftOut`.
 "use strict";
 
+const { types } = require("node:util");
 const { Host } = require("./host");
 
-/** The content of these objects cannot be read, so a hash that silently skipped it would be unsound. */
-const OPAQUE_CLASSES = [Promise, WeakMap, WeakSet, WeakRef];
-
-function classNamesOf(object) {
-  const prototype = Object.getPrototypeOf(object);
-  return prototype ? [prototype.constructor?.name, ...classNamesOf(prototype)] : [];
+/** Thrown for a value whose state cannot be read. The text names its field. */
+class UnreadableError extends TypeError {
+  constructor(what, field) {
+    super(`cannot read ${what} in ${field}: return its state from hashed() if a step depends on it, and add the field to leftOut`);
+  }
 }
 
+const privateFieldsByClass = new Map();
+
+/** Return the names of the #private fields that a class declares, but not of its private methods. */
+function privateFieldsOf(type) {
+  if (!privateFieldsByClass.has(type)) {
+    const uses = String(type).matchAll(/(?:^|[;{}])\s*(#[\w$]+)\s*(?=[=;}\r\n])|\bthis\.(#[\w$]+)\s*=(?!=)/gm);
+    privateFieldsByClass.set(type, [...new Set([...uses].map((match) => match[1] ?? match[2]))]);
+  }
+  return privateFieldsByClass.get(type);
+}
+
+function classesOf(object) {
+  const prototype = Object.getPrototypeOf(object);
+  return prototype ? [prototype.constructor, ...classesOf(prototype)].filter((type) => typeof type === "function") : [];
+}
+
+const isNative = (type) => type !== Object && String(type).endsWith("{ [native code] }");
+
 /** Return the state that a built-in object keeps outside its properties. Maps and sets have a visible order. */
-function contentOf(object) {
-  if (object instanceof Map || object instanceof Set) return [...object];
+function contentOf(object, classes, field) {
+  if (object instanceof Map || object instanceof Set || Array.isArray(object)) return [...object];
   if (object instanceof ArrayBuffer) return new Uint8Array(object);
   if (object instanceof Date) return object.getTime();
-  if (OPAQUE_CLASSES.some((opaque) => object instanceof opaque)) {
-    throw new TypeError(`cannot read the state of a ${object.constructor.name}: add its field to leftOut`);
-  }
+  if (object instanceof Error || object instanceof RegExp) return String(object);
+  if (types.isProxy(object)) throw new UnreadableError("the Proxy", field);
+  const tag = Object.prototype.toString.call(object).slice("[object ".length, -1);
+  const isIterator = tag.endsWith("Iterator") || types.isGeneratorObject(object);
+  if (isIterator || classes.some(isNative)) throw new UnreadableError(`the ${tag}`, field);
   return null;
 }
 
 /** Return a JSON value that is equal for equal states. `leftOut` contains names such as "Class.field". */
-function dump(value, leftOut = [], enclosing = []) {
+function dump(value, leftOut = [], field = "the server", enclosing = []) {
   if (value === null || ["string", "boolean"].includes(typeof value) || Number.isFinite(value)) return value;
-  if (typeof value === "function") return { function: value.name };
+  if (typeof value === "function" && String(value).startsWith("class")) return { class: value.name };
+  if (typeof value === "function") throw new UnreadableError("the variables of the function", field);
   if (typeof value !== "object") return { [typeof value]: String(value) };
   if (value instanceof Host) return "the host";
-  if (value instanceof Error || value instanceof RegExp) return String(value);
   if (ArrayBuffer.isView(value)) {
     return { bytes: Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("hex") };
   }
   if (enclosing.includes(value)) return { "enclosing object": enclosing.indexOf(value) };
 
   const path = [...enclosing, value];
-  if (Array.isArray(value)) return value.map((item) => dump(item, leftOut, path));
-  const classNames = classNamesOf(value);
-  const [owner = "Object"] = classNames;
-  const parts = { [owner]: dump(contentOf(value), leftOut, path) };
+  const isPlainArray = Array.isArray(value) && Object.keys(value).every((key) => /^\d+$/.test(key));
+  if (isPlainArray) return Array.from(value, (item) => dump(item, leftOut, field, path));
+  const classes = classesOf(value);
+  const owner = classes[0]?.name ?? "Object";
+  const isLeftOut = (key) => classes.some(({ name }) => leftOut.includes(`${name}.${String(key)}`));
+  const hidden = classes.flatMap(privateFieldsOf).find((key) => !isLeftOut(key));
+  if (hidden) throw new UnreadableError("the private field", `${owner}.${hidden}`);
+  const parts = { [owner]: dump(contentOf(value, classes, field), leftOut, field, path) };
   for (const key of Reflect.ownKeys(value)) {
-    if (classNames.some((name) => leftOut.includes(`${name}.${String(key)}`))) continue;
-    parts[`${owner}.${String(key)}`] = dump(value[key], leftOut, path);
+    const label = `${owner}.${String(key)}`;
+    const isTrace = key === "stack" && value instanceof Error;
+    if (!isLeftOut(key) && !isTrace) parts[label] = dump(value[key], leftOut, label, path);
   }
   return parts;
 }
 
-module.exports = { dump };
+module.exports = { UnreadableError, dump };

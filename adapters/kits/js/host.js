@@ -1,20 +1,13 @@
-// The surroundings of a server: its network, its disk writes, its timers and its random numbers.
+// The surroundings of a server: its network, its disk writes and its clock.
 "use strict";
 
-const { createHash } = require("node:crypto");
-
-/** The host of the server that is running. Timers and random numbers belong to that server. */
-let current;
+const { Clock } = require("./clock");
 
 class Host {
   /** The pending writes, oldest first, and how many of them are on the disk. */
   writes = [];
   stored = 0;
-  /** In a run with ticks, the time on this server's clock, and the deadline and the period of each timer. */
-  nowMs = 0;
-  timers = new Map();
   #effectsLeft;
-  #draws = 0;
 
   constructor(name, begin, declaredOptions = {}) {
     /** "1", "2" and so on. */
@@ -35,19 +28,30 @@ class Host {
     /** Whether the library's own timers run, driven by `tick`. */
     this.ticks = begin.ticks ?? false;
     this.hasPendingWrites = begin.pending_writes ?? false;
+    this.clock = new Clock(`${this.seed} ${name}`);
     this.prepare({});
   }
 
   /** Forget the effects of the last request. Only the kit calls this method. */
   prepare(request) {
-    current = this;
+    this.clock.activate();
     /** For the message being delivered: whether the server has heard from a leader recently. */
     this.hearsLeader = request.hears_leader ?? false;
+    this.hasLostWrite = false;
+    this.#effectsLeft = request.crash_after ?? Infinity;
+    this.beginStep();
+  }
+
+  /** Forget the outputs that have been reported. Only the kit calls this method. */
+  beginStep() {
     this.sent = [];
     this.answers = [];
     this.refused = [];
-    this.hasLostWrite = false;
-    this.#effectsLeft = request.crash_after ?? Infinity;
+  }
+
+  /** Whether a simulated crash has cut the present step short. */
+  get hasCrashed() {
+    return this.#effectsLeft < 0;
   }
 
   /** Call this before each disk write, and write only if it returns true: the server may have crashed. */
@@ -79,43 +83,6 @@ class Host {
   refuse(request) {
     if (this.#effectsLeft >= 0) this.refused.push(request);
   }
-
-  /** For `tick`: advance this server's `Date.now`, and fire each due `setTimeout` and `setInterval` once. */
-  advanceClock(milliseconds) {
-    this.nowMs += milliseconds;
-    for (const [timer, schedule] of [...this.timers].sort(([, a], [, b]) => a.deadlineMs - b.deadlineMs)) {
-      if (schedule.deadlineMs > this.nowMs) break;
-      if (schedule.repeats) schedule.deadlineMs += schedule.delayMs;
-      else this.timers.delete(timer);
-      timer.expire();
-    }
-  }
-
-  /** Return a number in [0, 1) that depends only on the seed, the server and its earlier draws. */
-  random() {
-    return createHash("sha256").update(`${this.seed} ${this.name} ${this.#draws++}`).digest().readUInt32BE() / 2 ** 32;
-  }
 }
-
-// No timer expires by itself. In a run without ticks, the adapter calls `expire` on the handle that the library keeps.
-function startTimer(repeats, callback, delayMs = 0, ...values) {
-  const timer = { expire: () => callback(...values), ref: () => timer, unref: () => timer };
-  if (current?.ticks) current.timers.set(timer, { deadlineMs: current.nowMs + delayMs, delayMs, repeats });
-  return timer;
-}
-
-function cancelled() {}
-
-globalThis.setTimeout = startTimer.bind(null, false);
-globalThis.setInterval = startTimer.bind(null, true);
-globalThis.clearTimeout = globalThis.clearInterval = (timer) => {
-  if (timer) timer.expire = cancelled;
-  current?.timers.delete(timer);
-};
-
-const realNow = Date.now;
-const realRandom = Math.random;
-Date.now = () => (current?.ticks ? current.nowMs : realNow());
-Math.random = () => current?.random() ?? realRandom();
 
 module.exports = { Host };

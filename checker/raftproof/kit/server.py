@@ -53,11 +53,20 @@ class Host:
     def prepare(self, request: Mapping[str, Any]) -> None:
         """Reset the host for the next request. The kit calls this method; adapters do not."""
         self.hears_leader: bool = request.get("hears_leader", False)
+        self.has_lost_write = False
+        self._effects_left: float = request.get("crash_after", math.inf)
+        self.begin_step()
+
+    def begin_step(self) -> None:
+        """Forget the outputs that have been reported. The kit calls this method; adapters do not."""
         self.sent: list[Sent] = []
         self.answers: list[Json] = []
         self.refused: list[str] = []
-        self.has_lost_write = False
-        self._effects_left: float = request.get("crash_after", math.inf)
+
+    @property
+    def has_crashed(self) -> bool:
+        """Whether a simulated crash has cut the present step short."""
+        return self._effects_left < 0
 
     def may_write(self) -> bool:
         """Return whether the next disk write should happen. Call this method once before every write.
@@ -105,6 +114,8 @@ class Host:
 class Server(ABC):
     """One server of a Raft library, with its disk and state machine. Subclass this class to test your library.
 
+    If the library sets its own timers with asyncio, subclass `EventLoopServer` instead.
+
     raftproof calls your methods to deliver messages, fire timeouts and simulate crashes. It reuses your object
     after a crash, and treats any exception as a failure of the library. Your methods send messages through `self.host`.
     For the formats of states, entries and messages, see docs/reference/traces.md.
@@ -133,58 +144,48 @@ class Server(ABC):
     - `disk_state()`: return what is on disk, as a dict with the keys "term", "vote" and "log" (the whole log).
     - `failed(writes)`: notify the library that these writes have failed. If you omit this method, a failed write stops
       the server.
+
+    Attributes:
+        header: How the library works. These settings are copied into the header of each recorded trace.
+
+            - "network": the network that the library is designed for. A "fifo" network can lose messages, an
+              "unordered" network can also reorder them, and a "duplicating" network (the default) can duplicate them.
+            - "configuration_from": whether a membership change takes effect when its log entry is "applied" (the
+              default) or "appended".
+        can: The optional features that your server supports. Each feature that you list enables more tests.
+
+            - "run": raftproof may search your server's states exhaustively. The server must be deterministic, and must
+              keep all its state in `self`, not in files, globals or suspended coroutines.
+            - "learners": the library supports non-voting members.
+            - "pre_vote": your server uses PreVote when `self.host.pre_vote` is true.
+            - "batch": your server sends at most `self.host.batch` entries in one AppendEntries.
+            - "hears_leader": your server acts as if it had recently heard from a leader when `self.host.hears_leader`
+              is true.
+            - "crash_after": your server calls `self.host.may_write()` before every disk write, and skips the write if
+              the result is False. raftproof can then simulate a crash between two writes.
+            - "apply": your server has an `apply` method, which applies the next committed entry.
+            - "tick": your server has an `advance_clock` method, and describes its timers in `declared_clock`.
+        unsupported: The requests that raftproof must not send, each with the reason. For a library without a disk, set
+            `unsupported = {"crash": "the library has no persistent storage"}`. docs/reference/adapter-protocol.md
+            lists the requests.
+        declared_options: The values to test for each of the library's configuration options, with the default first,
+            such as `{"max_entries": (64, 1, 2)}`. For a size limit, include very small values.
+        declared_clock: The library's timer settings, in calls of `advance_clock`.
+
+            - "heartbeat_ticks": the longest interval between a leader's heartbeats.
+            - "min_election_ticks" and "max_election_ticks": the range of the election timeout.
+            - "max_drift": how much faster one server's clock may run than another's, such as 0.25 for 25%. The
+              default is 0.
+        left_out: The fields to ignore when raftproof decides whether it has already explored a server's state, each as
+            "Class.field". Typical examples are statistics, loggers and random timeouts.
     """
 
     header: ClassVar[Mapping[str, str]] = {}
-    """Settings that tell raftproof how the library works. They are copied into the header of each recorded trace.
-
-    - "network": the network that the library is designed for. A "fifo" network can lose messages, an "unordered"
-      network can also reorder them, and a "duplicating" network (the default) can duplicate them as well.
-    - "configuration_from": whether a membership change takes effect when its log entry is "applied" (the default) or
-      "appended".
-    """
-
     can: ClassVar[Sequence[str]] = ("run",)
-    """The optional features that your server supports. Each feature that you list enables more tests.
-
-    - "run": raftproof may search your server's states exhaustively. The server must be deterministic, and must keep
-      all its state in `self`, not in files or globals.
-    - "learners": the library supports non-voting members.
-    - "pre_vote": your server uses PreVote when `self.host.pre_vote` is true.
-    - "batch": your server sends at most `self.host.batch` entries in one AppendEntries.
-    - "hears_leader": your server acts as if it had recently heard from a leader when `self.host.hears_leader` is true.
-    - "crash_after": your server calls `self.host.may_write()` before every disk write, and skips the write if the
-      result is False. raftproof can then simulate a crash between two writes.
-    - "apply": your server has an `apply` method, which applies the next committed entry.
-    - "tick": your server has an `advance_clock` method, and describes its timers in `declared_clock`.
-    """
-
-    declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
-    """The values to test for each of the library's configuration options, such as `{"max_entries": (64, 1, 2)}`.
-
-    List the default value first. For a size limit, include very small values.
-    """
-
-    declared_clock: ClassVar[Mapping[str, float]] = {}
-    """The library's timer settings, which raftproof needs to test the timers. A tick is one call of `advance_clock`.
-
-    - "heartbeat_ticks": the longest interval between a leader's heartbeats.
-    - "min_election_ticks" and "max_election_ticks": the range of the election timeout.
-    - "max_drift": how much faster one server's clock may run than another's, such as 0.25 for 25%. The default is 0.
-    """
-
     unsupported: ClassVar[Mapping[str, str]] = {}
-    """The operations that raftproof cannot perform on this library, each with the reason.
-
-    An example is `{"crash": "the library has no persistent storage"}`. For the names of the operations, see the
-    requests in docs/reference/adapter-protocol.md.
-    """
-
+    declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
+    declared_clock: ClassVar[Mapping[str, float]] = {}
     left_out: ClassVar[Sequence[str]] = ()
-    """The fields to ignore when raftproof decides whether it has already explored a server's state.
-
-    Write each field as "Class.field". Typical examples are statistics, loggers and random timeouts.
-    """
 
     def __init__(self, host: Host) -> None:
         self.host = host

@@ -94,7 +94,7 @@ def test_begin_after_a_failure_gives_a_fresh_cluster(asked: Json, error: str) ->
     cluster = begun_cluster(failing)
     cluster.ask(TIMEOUT)
     failing.update(("start", "timeout", "crash"))
-    assert cluster.ask(asked) == {"error": error}
+    assert cluster.ask(asked)["error"] == error
     failing.remove("start")
     assert events_and_terms(cluster.ask(BEGIN)) == [("start", 0)]
 

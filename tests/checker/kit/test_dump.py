@@ -1,13 +1,18 @@
 """The dump of an object is the same exactly if its state is."""
 
+import asyncio
 import threading
+from array import array
 from collections import deque
+from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from io import BytesIO
 from typing import Any
 
 import pytest
+from google.protobuf.wrappers_pb2 import StringValue
 
 from raftproof.kit.dump import Dumper
 
@@ -90,7 +95,35 @@ def test_a_field_can_be_left_out() -> None:
     assert dumper.text(Plain(1)) == dumper.text(Plain(threading.Lock()))
 
 
-@pytest.mark.parametrize("value", [threading.Lock(), BytesIO(b"disk"), partial(print, 1), iter([1]), (x for x in "a")])
-def test_an_object_that_cannot_be_read_is_refused(value: Any) -> None:
-    with pytest.raises(TypeError, match="cannot read the state of a"):
-        Dumper().text(Plain(value))
+@pytest.mark.parametrize("value", [threading.Lock(), memoryview(b"disk"), (x for x in "a"), threading.local()])
+def test_an_object_that_cannot_be_read_is_refused_with_its_field(value: Any) -> None:
+    with pytest.raises(TypeError, match=r"cannot read the \w+ in Slotted.value: "):
+        Dumper().text(Plain([Plain(1), Slotted({"key": value})]))
+
+
+def with_attribute(value: Any, attribute: str) -> Any:
+    value.attribute = attribute
+    return value
+
+
+NATIVE_STATES: dict[str, Callable[[str], Any]] = {
+    "a protobuf message": lambda text: StringValue(value=text),
+    "a buffer": lambda text: BytesIO(text.encode()),
+    "a partial function": lambda text: partial(print, text),
+    "an iterator": lambda text: iter([text]),
+    "an array": lambda text: array("b", text.encode()),
+    "a default argument": lambda text: lambda value=text: value,
+    "the code of a lambda": lambda text: (lambda: 1) if text == "a" else (lambda: 2),
+    "an attribute of an exception": lambda text: with_attribute(ValueError("the same"), text),
+    "an attribute of a function": lambda text: with_attribute(lambda: None, text),
+}
+
+
+@pytest.mark.parametrize("make", NATIVE_STATES.values(), ids=NATIVE_STATES)
+def test_state_outside_the_fields_counts(make: Callable[[str], Any]) -> None:
+    assert Dumper().text(make("a")) == Dumper().text(make("a")) != Dumper().text(make("b"))
+
+
+def test_the_advice_for_a_task_is_not_to_leave_it_out() -> None:
+    with closing(asyncio.new_event_loop()) as loop, pytest.raises(TypeError, match='remove "run" from can'):
+        Dumper().text(Plain(loop.create_future()))

@@ -1,24 +1,20 @@
 //! The protocol of an adapter: requests become calls of a `Server`, and their effects become steps.
 
-use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
-use std::panic::{catch_unwind, set_hook, AssertUnwindSafe};
+use std::panic::{catch_unwind, AssertUnwindSafe, Location};
 use std::rc::Rc;
-use std::sync::Mutex;
 
 use serde::Deserialize;
 use serde_json::{json, Value};
 
 use crate::changes::Configurations;
+use crate::failures::{or_error, watch_panics};
 use crate::play::play;
 use crate::words::{change_json, disk_json, message_json, state_json};
 use crate::{dump, Body, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
 
 const IN_EVERY_ADAPTER: [&str; 6] = ["restart", "crash", "deliver", "timeout", "heartbeat", "propose"];
 const OF_WRITES: [&str; 3] = ["sync", "complete", "fail"];
-
-/// The texts of the panics during the present request. The first one may be that of a task of the library.
-static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -76,32 +72,19 @@ fn ids_of(names: &[String]) -> Vec<Id> {
 /// Respond to the requests on stdin, until it ends. `new` returns a server with an empty disk.
 ///
 /// The library must not print to stdout.
+#[track_caller]
 pub fn serve<S: Server>(library: Library, new: impl Fn(&Setup) -> S) {
-    set_hook(Box::new(|panic| PANICS.lock().unwrap().push(text_of(panic.payload()))));
+    watch_panics(Location::caller().file());
     let mut cluster = Cluster { library, new, begun: Request::default(), members: Vec::new(), sent: Sent::new() };
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let response = match serde_json::from_str::<Request>(&line) {
             Ok(request) if request.r#do == "play" => cluster.play(&request),
-            Ok(request) => or_error(|| cluster.respond(request)).to_string(),
+            Ok(request) if request.r#do == "run" => or_error(|| cluster.respond(request), false).to_string(),
+            Ok(request) => or_error(|| cluster.respond(request), true).to_string(),
             Err(error) => json!({"error": format!("invalid request: {error}")}).to_string(),
         };
         println!("{response}");
     }
-}
-
-/// Return the result of some work, or the texts of its panics.
-pub fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    PANICS.lock().unwrap().clear();
-    catch_unwind(AssertUnwindSafe(work)).map_err(|_| PANICS.lock().unwrap().join("; then "))
-}
-
-fn or_error(respond: impl FnOnce() -> Value) -> Value {
-    caught(respond).unwrap_or_else(|text| json!({"error": text}))
-}
-
-fn text_of(panic: &dyn Any) -> String {
-    let formatted = panic.downcast_ref::<String>().map(String::as_str);
-    formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("panic").into()
 }
 
 struct Cluster<S: Server, New> {
@@ -200,7 +183,10 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         }
         let mut results = Vec::new();
         for input in &request.inputs {
-            let mut result = or_error(|| member.respond(input, &mut self.sent, &self.library));
+            let mut result = or_error(|| member.respond(input, &mut self.sent, &self.library), false);
+            if let Some(text) = result["error"].as_str().filter(|text| text.starts_with(dump::UNREADABLE)) {
+                panic!("{text}"); // that is no failure of the library
+            }
             if result.get("steps").is_none() {
                 results.push(result);
                 break;
@@ -246,6 +232,7 @@ impl<S: Server> Sent<S> {
         if let Some(ids) = &mut self.ids {
             // The body is part of the key, because the same change gives different members after different logs.
             let content = dump::parsed(&format!("{:?}", (from, to, &message)), &[]);
+            dump::require_complete(&content, "a message");
             id = *ids.entry(format!("{content}{body:?}")).or_insert(id);
         }
         if id == self.all.len() {

@@ -18,13 +18,37 @@ pub(crate) fn parsed(text: &str, left_out: &[&str]) -> Value {
     items.into()
 }
 
-/// Return 128 bits, as text. Panics for a struct that ends with `..`.
-pub(crate) fn hash_of(dump: &Value) -> String {
-    let text = dump.to_string();
-    if let Some((before, _)) = text.split_once(r#"...":[".."]"#) {
-        let owner = before.rsplit('"').next().unwrap_or_default();
-        panic!("the Debug of {owner} hides fields: show them, or leave out the field that has it");
+/// What `Debug` prints in place of data that it does not show.
+const HIDDEN: [&str; 4] = ["..", "Weak", "<locked>", "<borrowed>"];
+
+/// Return the name of the innermost field whose `Debug` output hides data, if there is one.
+fn hiding_field<'a>(dump: &'a Value, field: &'a str) -> Option<&'a str> {
+    match dump {
+        Value::String(text) => HIDDEN.iter().any(|mark| text.rsplit(": ").next() == Some(mark)).then_some(field),
+        Value::Array(items) => items.iter().find_map(|item| hiding_field(item, field)),
+        Value::Object(fields) => {
+            fields.iter().find_map(|(name, value)| hiding_field(value, if name.ends_with("..") { field } else { name }))
+        }
+        _ => None,
     }
+}
+
+/// The beginning of the text of the panic for a state that cannot be hashed.
+pub(crate) const UNREADABLE: &str = "cannot read all of";
+
+/// Panic if `Debug` has visibly hidden something, such as a struct that ends with `..`. `name` stands for the whole.
+pub(crate) fn require_complete(dump: &Value, name: &str) {
+    if let Some(field) = hiding_field(dump, name) {
+        panic!(
+            "{UNREADABLE} {field}, because its Debug hides data: if no step depends on it, add the field to left_out"
+        );
+    }
+}
+
+/// Return 128 bits, as text. Panics like `require_complete`.
+pub(crate) fn hash_of(dump: &Value) -> String {
+    require_complete(dump, "the server");
+    let text = dump.to_string();
     let half = |seed: u8| {
         let mut hasher = DefaultHasher::new();
         (seed, &text).hash(&mut hasher);

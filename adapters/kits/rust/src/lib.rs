@@ -4,6 +4,7 @@
 mod changes;
 mod cluster;
 mod dump;
+mod failures;
 mod monitors;
 mod play;
 mod recovery;

@@ -4,7 +4,8 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cluster::{caught, Member, Request};
+use crate::cluster::{Member, Request};
+use crate::failures::caught;
 use crate::recovery::{going_down, recover};
 use crate::world::{has, name_of, names_of, Set, Watched, World, ELECTION, MAX_SERVERS};
 use crate::{Library, Server};

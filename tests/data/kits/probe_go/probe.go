@@ -12,6 +12,7 @@ type probe struct {
 	host                                    *kit.Host[uint64]
 	memory, disk                            kit.Disk
 	commit, appliedIndex, hidden, statistic uint64
+	opaque                                  func() string
 }
 
 func main() {
@@ -67,6 +68,8 @@ func (p *probe) Propose(value string) {
 		panic("the probe stops")
 	case "hidden":
 		p.hidden++
+	case "opaque":
+		p.opaque = func() string { return value }
 	case "statistic":
 		p.statistic++
 	case "refuse":

@@ -6,6 +6,7 @@ public final class Probe extends Server {
     private final List<Json> savedLog = new ArrayList<>();
     private List<Json> entries;
     private int savedTerm, term, commit, appliedIndex, hidden, statistic;
+    private Object opaque;
 
     public static void main(String[] arguments) throws Exception {
         var can = List.of("lease_free_reads", "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
@@ -62,6 +63,7 @@ public final class Probe extends Server {
         switch (value) {
             case "panic" -> throw new IllegalStateException("the probe stops");
             case "hidden" -> hidden++;
+            case "opaque" -> opaque = new java.util.concurrent.FutureTask<>(() -> value);
             case "statistic" -> statistic++;
             case "refuse" -> refuse(value);
             case "send and refuse" -> {

@@ -11,8 +11,6 @@ class Probe extends Server {
 
   start() {
     Object.assign(this, { term: this.savedTerm, entries: [...this.savedLog], commit: 0, appliedIndex: 0 });
-    setInterval(() => this.record("tick"), 10);
-    clearTimeout(setTimeout(() => this.record("a cancelled timer"), 10));
   }
 
   crash() {
@@ -38,6 +36,7 @@ class Probe extends Server {
     await new Promise(setImmediate); // the kit must wait for asynchronous work, and notice its failure
     if (value === "panic") throw new Error("the probe stops");
     else if (value === "hidden") this.hidden.get("counts").add({});
+    else if (value === "opaque") this.opaque = () => value;
     else if (value === "statistic") this.statistic++;
     else if (value === "setup") this.record(`${seed} ${preVote} ${batch ?? 0} ${options.limit} ${options.offset}`);
     else if (value === "refuse") this.host.refuse(value);
@@ -66,7 +65,7 @@ class Probe extends Server {
   compact() { this.record("compact"); }
   transfer(member) { this.record(`transfer ${member}`); }
   checkQuorum() { this.record("check_quorum"); }
-  tick() { this.host.advanceClock(10); }
+  tick() { if (this.host.ticks) this.record("tick"); }
   apply() { this.appliedIndex = Math.min(this.appliedIndex + 1, this.commit); }
   store(index) { this.savedLog.push(this.entries[index - 1]); }
   voteIn(term) { return term ? this.host.name : null; }

@@ -60,6 +60,8 @@ class Probe(Server):
             raise RuntimeError("the probe stops")
         if value == "hidden":
             self.hidden += 1
+        elif value == "opaque":
+            self.opaque = memoryview(b"")
         elif value == "statistic":
             self.statistic += 1
         elif value == "refuse":

@@ -10,6 +10,7 @@ struct Probe {
     applied_index: usize,
     hidden: u64,
     statistic: u64,
+    opaque: Option<Box<dyn std::any::Any>>,
 }
 
 fn main() {
@@ -66,6 +67,7 @@ impl Server for Probe {
         match value {
             "panic" => panic!("the probe stops"),
             "hidden" => self.hidden += 1,
+            "opaque" => self.opaque = Some(Box::new(1)),
             "statistic" => self.statistic += 1,
             "refuse" => host.refuse(value),
             "send and refuse" => {

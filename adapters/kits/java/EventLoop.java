@@ -1,0 +1,133 @@
+import java.util.*;
+import java.util.concurrent.*;
+
+/** The tasks, the timers, the time and the random numbers of one server. Time passes only on request. */
+final class EventLoop {
+    /** The loop of the server that is running. Before any server runs, it is one that never advances. */
+    static EventLoop current = new EventLoop(0, null);
+
+    private static final int MAX_TASKS = 100_000;
+
+    /** A step includes the pauses that begin in it and end within this time, such as a sleep that simulates a disk. */
+    private static final long BRIEF_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
+
+    /** The clocks start about here, because libraries use 0 for "long ago". */
+    private static final long EPOCH_NANOS = TimeUnit.SECONDS.toNanos(1_700_000_000);
+
+    /** A scheduled task. Timers are numbered in the order in which they are set. Times are in nanoseconds. */
+    record Timer(long deadline, long number, long delay, String origin, Runnable task, Future<?> handle) {
+        @Override
+        public String toString() {
+            return Math.round(delay / 1e6) + " ms" + origin;
+        }
+    }
+
+    final Random random;
+    final EventLoopServer server;
+    /** The nanoseconds since the beginning of the run. */
+    long now;
+    /** The number of the first timer that the latest step has set. */
+    long firstTimerOfStep;
+
+    private final long epoch;
+    private final Queue<Runnable> tasks = new ArrayDeque<>();
+    private final Queue<Timer> timers =
+            new PriorityQueue<>(Comparator.comparingLong(Timer::deadline).thenComparingLong(Timer::number));
+    private final List<Timer> newTimers = new ArrayList<>();
+    private long timersSet;
+
+    EventLoop(long seed, EventLoopServer server) {
+        this.server = server;
+        random = new Random(new SplittableRandom(seed).nextLong());
+        epoch = EPOCH_NANOS + TimeUnit.MILLISECONDS.toNanos(random.nextInt(1_000_000)); // libraries seed from the time
+    }
+
+    long nanosSince1970() {
+        return epoch + now;
+    }
+
+    void execute(Runnable task) {
+        tasks.add(task);
+    }
+
+    /** Sets a timer, which is cancelled as soon as its handle is done. */
+    void schedule(Runnable task, long delay, String origin, Future<?> handle) {
+        long positive = Math.min(Math.max(delay, 1_000), Long.MAX_VALUE / 4);
+        var timer = new Timer(now + positive, timersSet++, positive, origin, task, handle);
+        timers.add(timer);
+        newTimers.add(timer);
+    }
+
+    /** Returns the line of the library or the adapter that is running, as the origin of a timer. */
+    static String caller() {
+        return StackWalker.getInstance().walk(frames -> frames
+                .filter(frame -> !Failures.isRuntime(frame.getClassName()))
+                .findFirst()
+                .map(frame -> " at " + frame.getFileName() + ":" + frame.getLineNumber())
+                .orElse(""));
+    }
+
+    void clear() {
+        tasks.clear();
+        timers.clear();
+        newTimers.clear();
+    }
+
+    /** Notes that the timers which are already set do not belong to the next step. */
+    void beginStep() {
+        current = this;
+        newTimers.clear();
+        firstTimerOfStep = timersSet;
+    }
+
+    /** Runs tasks until there is none, or until a future that the library waits for is done. */
+    void runTasks(Future<?> awaited) {
+        for (int count = 0; !tasks.isEmpty() && (awaited == null || !awaited.isDone()); count++) {
+            if (count == MAX_TASKS) {
+                throw new IllegalStateException("a task spins without waiting for a timer or a message");
+            }
+            try {
+                tasks.remove().run();
+            } catch (RuntimeException failure) {
+                if (server == null) throw failure;
+                server.onException(failure);
+            }
+        }
+    }
+
+    /**
+     * Advances to the next timer and runs it, unless it is due after `until` or its number is `setBefore` or more. If no
+     * timer is due, the clock advances to `until`.
+     */
+    Timer fireNext(long until, long setBefore) {
+        while (!timers.isEmpty() && timers.peek().handle().isDone()) timers.remove();
+        if (timers.isEmpty() || timers.peek().deadline() > until) {
+            now = Math.max(now, until);
+            return null;
+        }
+        if (timers.peek().number() >= setBefore) return null;
+        var timer = timers.remove();
+        now = Math.max(now, timer.deadline());
+        beginStep();
+        execute(timer.task());
+        runTasks(null);
+        return timer;
+    }
+
+    /** Runs all tasks, and the timers of the present step that would be due very soon, without moving the clock. */
+    void settle() {
+        record Pause(long end, Timer timer) {}
+        var due = new PriorityQueue<>(Comparator.comparingLong(Pause::end).thenComparingLong(each -> each.timer().number()));
+        for (long skipped = 0; ; ) {
+            runTasks(null);
+            for (var timer : newTimers) {
+                if (skipped + timer.delay() <= BRIEF_PAUSE_NANOS) due.add(new Pause(skipped + timer.delay(), timer));
+            }
+            newTimers.clear();
+            if (due.isEmpty()) return;
+            var pause = due.remove();
+            skipped = pause.end();
+            if (timers.remove(pause.timer()) && !pause.timer().handle().isDone()) execute(pause.timer().task());
+        }
+    }
+}

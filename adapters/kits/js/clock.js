@@ -1,0 +1,162 @@
+// Each server has its own timers, time and random numbers. Loading this module replaces the global ones.
+"use strict";
+
+const { createHash } = require("node:crypto");
+const path = require("node:path");
+const timers = require("node:timers");
+const timerPromises = require("node:timers/promises");
+const { promisify } = require("node:util");
+const { framesOf } = require("./failures");
+
+/** The clocks start here, because libraries use 0 for "long ago". */
+const EPOCH_MS = 1_700_000_000_000;
+
+class Clock {
+  /** The milliseconds since the beginning of the run. */
+  now = 0;
+  /** The timers that are set, in the order of their numbers. */
+  timers = new Set();
+  /** The number that the next timer gets. */
+  nextNumber = 1;
+  #draws = 0;
+
+  constructor(seed) {
+    this.seed = seed;
+  }
+
+  /** Let the global functions use this clock, because its server is about to run. */
+  activate() {
+    current = this;
+  }
+
+  /** Return the timer that is due first, if any. */
+  nextTimer() {
+    let first;
+    for (const timer of this.timers) if (!first || timer.deadline < first.deadline) first = timer;
+    return first;
+  }
+
+  cancelAll() {
+    this.timers.clear();
+  }
+
+  /** Return a number in [0, 1) that depends only on the seed, the server and its earlier draws. */
+  random() {
+    return createHash("sha256").update(`${this.seed} ${this.#draws++}`).digest().readUInt32BE() / 2 ** 32;
+  }
+}
+
+/** The clock of the server that is running. While the library is being loaded, it is one that never advances. */
+let current = new Clock("");
+
+/** The handle of a timer, with the methods of Node's Timeout. */
+class Timer {
+  #clock = current;
+  #callback;
+  #repeats;
+  #origin = {};
+  #isCancelled = false;
+
+  constructor(callback, delay, repeats) {
+    this.#callback = callback;
+    this.#repeats = repeats;
+    this.delay = delay >= 1 ? Math.trunc(delay) : 1;
+    Error.captureStackTrace(this.#origin);
+    this.refresh();
+    this.id = this.number;
+  }
+
+  refresh() {
+    const clock = this.#clock;
+    this.deadline = clock.now + this.delay;
+    this.number = clock.nextNumber++;
+    clock.timers.delete(this);
+    if (!this.#isCancelled) clock.timers.add(this);
+    return this;
+  }
+
+  close() {
+    this.#isCancelled = true;
+    this.#clock.timers.delete(this);
+    return this;
+  }
+
+  fire() {
+    this.#clock.timers.delete(this);
+    if (this.#repeats) this.refresh();
+    this.#callback();
+  }
+
+  get repeats() {
+    return this.#repeats;
+  }
+
+  /** Its delay, and the line that has set it. */
+  get description() {
+    const [frame] = framesOf(this.#origin.stack);
+    return `${this.delay} ms${frame ? ` at ${path.basename(frame.file)}:${frame.line}` : ""}`;
+  }
+
+  ref() {
+    return this;
+  }
+
+  unref() {
+    return this;
+  }
+
+  hasRef() {
+    return true;
+  }
+
+  [Symbol.toPrimitive]() {
+    return this.id;
+  }
+}
+
+const starter = (repeats) => (callback, delay, ...values) => new Timer(() => callback(...values), delay, repeats);
+
+function cancel(timer) {
+  (timer instanceof Timer ? timer : [...current.timers].find(({ id }) => id === Number(timer)))?.close();
+}
+
+function sleep(delay, value, { signal } = {}) {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(resolve, delay, value);
+    const abort = () => {
+      timer.close();
+      reject(Object.assign(new Error("The operation was aborted"), { name: "AbortError", code: "ABORT_ERR" }));
+    };
+    if (signal?.aborted) abort();
+    signal?.addEventListener("abort", abort, { once: true });
+  });
+}
+
+const replacements = { setTimeout: starter(false), setInterval: starter(true), clearTimeout: cancel, clearInterval: cancel };
+replacements.setTimeout[promisify.custom] = sleep;
+Object.assign(globalThis, replacements);
+Object.assign(timers, replacements);
+timerPromises.setTimeout = sleep;
+timerPromises.setInterval = async function* (delay, value, options) {
+  for (;;) yield await sleep(delay, value, options);
+};
+AbortSignal.timeout = (delay) => {
+  const controller = new AbortController();
+  setTimeout(() => controller.abort(new DOMException("The operation timed out", "TimeoutError")), delay);
+  return controller.signal;
+};
+
+Math.random = () => current.random();
+Date.now = () => EPOCH_MS + Math.floor(current.now);
+globalThis.Date = new Proxy(Date, {
+  construct: (target, values, newTarget) => Reflect.construct(target, values.length ? values : [Date.now()], newTarget),
+});
+performance.now = () => current.now;
+process.hrtime = ([seconds, nanoseconds] = [0, 0]) => {
+  const elapsed = Math.round(current.now * 1e6) - seconds * 1e9 - nanoseconds;
+  return [Math.floor(elapsed / 1e9), elapsed % 1e9];
+};
+process.hrtime.bigint = () => BigInt(Math.round(current.now * 1e6));
+require("node:module").syncBuiltinESMExports();
+
+module.exports = { Clock };

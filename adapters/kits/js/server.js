@@ -1,0 +1,56 @@
+// The base class of all adapters.
+"use strict";
+
+/**
+ * A server of a library, with its disk. The object outlives crashes. An exception or an unhandled rejection means that
+ * the library has failed. The formats of states, entries and messages are those of docs/reference/traces.md.
+ *
+ * No `setTimeout` or `setInterval` fires in such a server. If the library uses them, extend `EventLoopServer` instead.
+ *
+ * A subclass has these methods. After each input, the kit waits until the library has no more work.
+ *
+ * - `start()`: create the library's server from the disk alone.
+ * - `crash()`: drop all but the disk. Leave it out if "crash" is unsupported.
+ * - `timeout()`, `heartbeat()`: let the timer expire.
+ * - `propose(value)`: request a write. If the library refuses it, call `host.refuse`.
+ * - `receive(sender, message)`: deliver a message.
+ * - `state()`: return term, vote, role and commit.
+ * - `log()`: return all entries from index 1 on, or a promise of them.
+ * - `describe(message)`: return the type, the term and the other fields of a message.
+ *
+ * Each of these optional methods declares the capability of its name:
+ *
+ * - `applied()`: return all entries that the state machine has applied. `read` and `apply` require this method.
+ * - `change(member, to)`: make a server a "voter" or a "learner", or "removed".
+ * - `changeVoters(add, remove)`: change several voters by joint consensus.
+ * - `compact()`: replace the applied entries with a snapshot.
+ * - `read(name)`: begin a linearizable read, which `host.answer` ends.
+ * - `transfer(member)`: transfer the leadership.
+ * - `checkQuorum()`: no quorum has answered for an election timeout.
+ * - `apply()`: with `host.laggingApply`, apply the oldest committed entry that is waiting.
+ * - `tick()`: with `host.ticks`, let one tick pass. Requires `library.clock`.
+ *
+ * A library whose writes complete later passes each to `host.write`, and needs these methods, too:
+ *
+ * - `store(write)`: put a write on the disk, and do not tell the library.
+ * - `written(write)`: tell the library that it is on the disk.
+ * - `diskState()`: return `{ term, vote, log }` of the disk, with all entries from index 1 on.
+ */
+class Server {
+  constructor(host) {
+    this.host = host;
+  }
+
+  /** Return the objects that the hash covers. Add the state that is hidden in #private fields or closures, and then list
+   * these fields in `library.leftOut`. */
+  hashed() {
+    return this;
+  }
+
+  /** Tell the library that these writes have failed. An exception stops the server. */
+  failed(writes) {
+    throw new Error("a write has failed, and the server stops");
+  }
+}
+
+module.exports = { Server };

@@ -1,0 +1,187 @@
+"""A stated cause is one that the violation depends on, and a report says where and how a library goes wrong."""
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, ClassVar
+
+import pytest
+
+from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
+from raftproof.adapter.findings.saved import read_schedule
+from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.adapter.reference import ReferenceServer
+from raftproof.adapter.replay import Schedule
+from raftproof.findings.merging import Finding, merge_findings
+from raftproof.kit import Cluster, Json, Server
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.documents import report_document
+from raftproof.report.findings.page import report_page, save_report
+from raftproof.report.findings.text import report_text
+from raftproof.report.narration.schedules import narrate_schedule
+from tests.checker.adapter.adapters import by_scripts, mutant, replayed, schedule_of
+from tests.checker.adapter.explore.support import adapter_of
+from tests.conftest import ROOT
+
+
+class Elections(Server):
+    """It has two bugs. A server that has voted campaigns without setting its role, and a vote of any term elects."""
+
+    can = ()
+
+    def start(self) -> None:
+        self.term, self.vote, self.role = 0, None, "follower"
+
+    def timeout(self) -> None:
+        self.role = "candidate" if self.vote is None else self.role
+        self.term, self.vote = self.term + 1, self.host.name
+        for peer in sorted({*self.host.first_members} - {self.host.name}):
+            self.host.send(peer, {"type": "RequestVote", "term": self.term, "last_index": 0, "last_term": 0})
+
+    def receive(self, sender: str, message: Json) -> None:
+        if message["type"] == "RequestVoteResponse":
+            self.role = "leader"
+        elif message["term"] > self.term:
+            self.term, self.vote, self.role = message["term"], sender, "follower"
+            self.host.send(sender, {"type": "RequestVoteResponse", "term": self.term, "granted": True})
+
+    def state(self) -> Json:
+        return {"term": self.term, "vote": self.vote, "role": self.role, "commit": 0, "last": 0}
+
+    def log(self) -> list[Json]:
+        return []
+
+    def describe(self, message: Json) -> Json:
+        return message
+
+    def crash(self) -> None: ...
+    def heartbeat(self) -> None: ...
+    def propose(self, value: str) -> None: ...
+
+
+def brief(judgement: AdapterJudgement) -> str:
+    return report_text(adapter_report(judgement), is_brief=True)
+
+
+def two_leaders() -> AdapterJudgement:
+    def script(cluster: ScriptedCluster) -> None:
+        cluster.ask("timeout", "1")
+        cluster.pass_on("1", "2")
+        (old_vote,) = cluster.take("2", "1")
+        cluster.ask("timeout", "2")
+        cluster.exchange("2", "1")
+        cluster.deliver(old_vote)
+
+    adapter = Cluster("elections", Elections)
+    return replayed(adapter, schedule_of(script, adapter))
+
+
+def test_the_rightful_leader_is_not_blamed() -> None:
+    judgement = two_leaders()
+    found = judgement.findings[0].main
+    assert [(step, deviation.guard) for step, deviation in found.causes] == [(6, "lead-without-a-quorum")]
+    assert "In step 6, server 1 deviates" in " ".join(brief(judgement).split())
+    assert "quorum" not in str(found.saved.steps[4].marks)  # server 2 has two of three votes
+
+
+def test_all_formats_number_the_steps_alike(tmp_path: Path) -> None:
+    judgement = by_scripts(mutant("half-rounded-up"), 4, fail_fast=True)
+    report = adapter_report(judgement)
+    save_report(report, tmp_path)
+    document = report_document(report)["details"]["findings"][0]["reproductions"][0]
+    number = document["causes"][0]["step"]
+    sentence = document["steps"][number]
+    assert "becomes leader" in sentence
+    assert f"{number}. {sentence}" in brief(judgement)
+    page = (tmp_path / "report.html").read_text(encoding="utf-8")
+    assert f'In <a href="#1/{number}">step {number}</a>, server' in page
+    (_, data), *_ = json.loads(re.search(r'id="data">(.*?)</script>', page)[1])
+    assert sentence.endswith(data["steps"][number - 1]["text"])
+    explored = narrate_schedule(read_schedule(tmp_path / document["file"]))
+    assert explored.sentence(explored.steps[number - 1]) == sentence
+    assert judgement.violation.where == f"step {len(explored.steps)}"
+
+
+def test_a_schedule_of_an_earlier_version_is_still_told() -> None:
+    saved = read_schedule(ROOT / "tests/data/schedules/standstill.json")
+    narration = narrate_schedule(saved)
+    assert saved.story is None
+    assert narration.steps[0].text == "starts an election for term 1"
+    assert narration.steps[saved.recovery[1]].heading == "These steps repeat"
+
+
+class MisnamesAMessage(ReferenceServer):
+    def describe(self, message: Any) -> Json:
+        return {}[type(message).__name__]
+
+
+class GivesTheCoreNonsense(ReferenceServer):
+    def timeout(self) -> None:
+        self.raft.step(None, None)
+
+
+@pytest.mark.parametrize(
+    ("server", "title"),
+    [
+        (MisnamesAMessage, "the adapter fails at test_causes.py:"),
+        (GivesTheCoreNonsense, "the library fails at raft.py:"),
+    ],
+)
+def test_an_exception_has_its_location_in_every_format(server: type[ReferenceServer], title: str) -> None:
+    judgement = replayed(adapter_of(server), Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"),)))
+    report = adapter_report(judgement)
+    (reproduction,) = report_document(report)["details"]["findings"][0]["reproductions"]
+    place = reproduction["traceback"][-1].place
+    assert report.findings[0].main.title.startswith(title)
+    assert f"{place} in " in brief(judgement).partition("Traceback")[2]
+    assert f"{place} in " in report_page(report).partition("Traceback")[2]
+
+
+def test_the_self_check_says_where_an_exception_was_raised() -> None:
+    judgement = judge_adapter(adapter_of(MisnamesAMessage), only=["self-check"])
+    assert re.search(r"raised in the adapter, at test_causes.py:\d+", " ".join(brief(judgement).split()))
+
+
+def test_a_liveness_finding_shows_the_step_that_goes_wrong() -> None:
+    saved = read_schedule(ROOT / "tests/data/schedules/standstill.json")
+    judgement = replayed(mutant("follows-only-its-candidate"), saved.schedule)
+    story, _, loop = brief(judgement).partition("These steps repeat")
+    assert re.search(r"server 1 becomes leader of term 1 .*\n +✗ This is where it goes wrong", story)
+    assert loop
+
+
+class Forgetful(ReferenceServer):
+    def start(self) -> None:
+        self.disk = type(self.disk)()
+        super().start()
+
+
+class Diskless(Forgetful):
+    can = ()
+    unsupported: ClassVar[Mapping[str, str]] = {"crash": "the library has no disk"}
+
+
+def test_the_advice_for_a_library_without_a_disk_works() -> None:
+    advice = " ".join(brief(judge_adapter(adapter_of(Forgetful), only=["self-check"])).split())
+    assert 'unsupported = {"crash": "the library has no disk"}' in advice
+    assert '{"crash":' in Server.__doc__
+    assert judge_adapter(adapter_of(Diskless), only=["self-check"]).is_accepted
+
+
+def test_two_leaders_come_before_a_commit_index_that_goes_back() -> None:
+    leaders = two_leaders().findings[0].main
+    symptom = leaders.symptom._replace(rule="Commit Index Never Goes Back")
+    findings = merge_findings([replace(leaders, symptom=symptom, causes=(), needs=()), leaders])
+    assert [finding.rule for finding in findings] == ["Election Safety", "Commit Index Never Goes Back"]
+
+
+def test_nine_findings_fit_in_eighty_lines(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    judgement = by_scripts(mutant("commit-old-terms"), 5, fail_fast=True)
+    main = judgement.findings[0].main
+    judgement = replace(judgement, findings=(Finding(main, (main,) * 5),) * 9)
+    assert len(brief(judgement).splitlines()) <= 80
+    assert brief(judgement).count("At the end") == 1
+    assert report_text(adapter_report(judgement)).count("At the end") == 9
