@@ -11,6 +11,7 @@ public final class Adapter extends Server implements Raft.Io {
     private Raft.Durable disk = new Raft.Durable(0, 0, List.of());
 
     public static void main(String[] arguments) throws Exception {
+        // LIBRARY: if it has no disk, remove "crash_after", and let unsupported() return Map.of("crash", "no disk").
         var can = List.of("run", "crash_after", "batch");
         // LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.randomTimeout".
         var leftOut = List.<String>of();

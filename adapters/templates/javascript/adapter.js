@@ -73,6 +73,7 @@ class Adapter extends Server {
 serve({
   name: "tiny Raft in JavaScript",
   newServer: (host) => new Adapter(host),
+  // LIBRARY: if it has no disk, remove "crash_after", and add: unsupported: { crash: "the library has no disk" }
   can: ["run", "crash_after", "batch"],
   // LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
   // With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.

@@ -15,6 +15,7 @@ class Adapter(Server):
     """One server of the library, with its disk."""
 
     can = ("run", "crash_after", "batch")
+    # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
     # LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
     declared_options: ClassVar = {"max_entries": (64, 1, 2)}
     # LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.random_timeout".

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from raftproof.bundle.sources import ROOT, find_sources
 from raftproof.errors import UsageError
 from raftproof.version import __version__
+from raftproof.wording import listed
 
 
 class ProjectLanguage(NamedTuple):
@@ -87,6 +88,9 @@ LANGUAGES = {
 }
 """The languages, each under the name of its directory in adapters/templates."""
 
+STYLES = {"steps": tuple(LANGUAGES), "event-loop": ("python", "javascript", "java")}
+"""The ways to connect a library, each with its languages. docs/guides/adapter.md helps to choose one."""
+
 COPIED_KIT = f"""\
 `kit/` is a copy of the kit from raftproof {__version__}, so do not edit it. After you upgrade raftproof, write a new
 project into a temporary directory, and replace `kit/` with the new copy."""
@@ -98,19 +102,22 @@ COVERAGE_STEP = """
 IMPORTED_KIT = f"The kit is the package `raftproof.kit`. This project was written for raftproof {__version__}."
 
 
-def write_project(language: str, directory: Path) -> None:
-    """Write a project for one of `LANGUAGES`. Raises UsageError unless the directory is new or empty."""
+def write_project(language: str, directory: Path, style: str = "steps") -> None:
+    """Write a project. Raises UsageError if the language lacks the style, or the directory is neither new nor empty."""
+    if language not in STYLES[style]:
+        advice = "for goroutines, see `raftproof judge threads`" if language == "go" else "use --style steps"
+        raise UsageError(f"--style {style} needs --language {listed(STYLES[style], 'or')}; {advice}")
     if directory.exists() and (not directory.is_dir() or any(path.name != ".git" for path in directory.iterdir())):
         raise UsageError(f"cannot write a project to {directory}: expected a new or empty directory")
-    for name, text in render_project(language).items():
+    for name, text in render_project(language, style).items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_text(text, encoding="utf-8")
 
 
-def render_project(name: str) -> dict[Path, str]:
+def render_project(name: str, style: str = "steps") -> dict[Path, str]:
     """Return the text of each file, by its path within the project."""
     language = LANGUAGES[name]
-    files = read_sources(ROOT / "adapters/templates" / name)
+    files = read_sources(ROOT / "adapters/templates" / (name if style == "steps" else f"{name}_event_loop"))
     if language.kit:
         files |= {"kit" / path: text for path, text in read_sources(ROOT / "adapters/kits" / language.kit).items()}
     values = language._asdict() | {

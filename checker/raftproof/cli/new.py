@@ -6,16 +6,23 @@ from typing import Annotated
 
 import typer
 
-from raftproof.bundle.projects import LANGUAGES, write_project
+from raftproof.bundle.projects import LANGUAGES, STYLES, write_project
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.wrapping import wrapped
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
 LANGUAGE = o.OUTPUT.option("NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.")
+STYLE = o.OUTPUT.option(
+    "NAME",
+    "How the library runs. Use steps if your code tells it when a timer expires. Use event-loop if it sets its own "
+    "timers, with asyncio, setTimeout or a ScheduledExecutorService.",
+)
 
 
-def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANGUAGE]) -> int:
+def adapter(
+    directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANGUAGE], style: Annotated[str, STYLE] = "steps"
+) -> int:
     """Create an adapter project, which lets `raftproof judge adapter` test your Raft library.
 
     The project comes with a tiny sample Raft, so you can build it and run the judge successfully before you change
@@ -24,9 +31,10 @@ def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANG
 
     Examples:
       raftproof new adapter --language go my_adapter
+      raftproof new adapter --language python --style event-loop my_adapter
     """
     name = o.one_of("language", language.lower(), LANGUAGES)
-    write_project(name, directory)
+    write_project(name, directory, o.one_of("style", style, STYLES))
     project = LANGUAGES[name]
     introduction = "\n".join(wrapped(f"To try it, you need {project.needs}:"))
     typer.echo(
@@ -34,4 +42,6 @@ def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANG
         f"  cd {shlex.quote(str(directory))}\n  {project.build}\n  {project.judge} --only self-check\n\n"
         "README.md explains how to plug in your library."
     )
+    if style == "steps" and name in STYLES["event-loop"]:
+        typer.echo("If your library sets its own timers, start again with --style event-loop.")
     return SUCCESS

@@ -1,0 +1,69 @@
+"""An adapter for a library on asyncio. Replace the tiny Raft of raft.py with your library.
+
+The kit owns the clock and the remote calls, so the adapter names no timer. See `help(raftproof.kit.EventLoopServer)`.
+
+raftproof judge adapter "python adapter.py"
+"""
+
+from functools import partial
+
+from raft import Message, NotLeaderError, Raft
+
+from raftproof.kit import Cluster, EventLoopServer, Host, Json, serve
+
+
+class Adapter(EventLoopServer):
+    """One server of the library, with its disk. Any method that gives the library an input may be `async`."""
+
+    can = ("crash_after", "batch")
+    # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        self.disk = {"term": 0, "vote": None, "log": []}
+
+    # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
+    def save(self, durable: Message) -> None:
+        if self.host.may_write():
+            self.disk = durable
+
+    # LIBRARY: create a server from its disk alone, with a transport that awaits `self.call`. If it sends one-way
+    # messages instead, pass them to `self.host.send`, and define `receive(sender, message)` in place of `respond`.
+    def start(self) -> None:
+        call = partial(self.call, timeout=0.1)
+        self.raft = Raft(self.host.name, self.peers, self.disk, self.save, call, self.host.batch or 64)
+
+    def respond(self, sender: str, request: Message) -> Message:
+        return self.raft.handle(sender, request)
+
+    # LIBRARY: report each write that it refuses, so that the judge can tell a refused write from a lost one.
+    def propose(self, value: str) -> None:
+        try:
+            self.raft.propose(value)
+        except NotLeaderError:
+            self.host.refuse(value)
+
+    # LIBRARY: read the state, the log and (optionally) the state machine of the running server.
+    def state(self) -> Json:
+        raft = self.raft
+        return {"term": raft.term, "vote": raft.vote, "role": raft.role, "commit": raft.commit, "last": len(raft.log)}
+
+    def log(self) -> list[Json]:
+        return self.raft.log
+
+    def applied(self) -> list[Json]:
+        return self.raft.applied
+
+    # LIBRARY: translate its requests and replies; `raftproof docs reference/traces` lists the fields.
+    def describe(self, message: Message) -> Json:
+        return message
+
+    def describe_reply(self, request: Message, reply: Message) -> Json:
+        if request["type"] == "RequestVote":
+            return {"type": "RequestVoteResponse", "term": reply["term"], "granted": reply["granted"]}
+        index = request["prev_index"] + len(request["entries"]) if reply["success"] else 0
+        return {"type": "AppendEntriesResponse", "term": reply["term"], "success": reply["success"], "index": index}
+
+
+if __name__ == "__main__":
+    serve(Cluster("tiny Raft on asyncio", Adapter))
