@@ -103,6 +103,7 @@ nav:
       - The proof of liveness: design/liveness.md
       - How the timers are checked: design/timers.md
       - The scheduler of judge adapter: design/scheduler.md
+      - How a kit owns time and calls: design/event-loops.md
       - Claims: design/claims.md
       - Dependencies: design/dependencies.md
   - Findings:
