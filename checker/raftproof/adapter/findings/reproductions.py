@@ -241,7 +241,7 @@ def suspects_in(
 
     def is_suspect(step: StoryStep, deviation: Deviation) -> bool:
         if symptom.kind == "deviation":
-            return deviation.is_unsafe or step is story[-1]
+            return step is story[-1] or (deviation.is_unsafe and step.server == story[-1].server)
         if deviation.is_neglect:
             return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
         # Even a step that is harmless for safety can keep a cluster from recovering.
