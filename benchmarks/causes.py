@@ -14,6 +14,9 @@ from raftproof.raft import MUTANTS
 
 EFFORT = 0.15
 
+SAME_RULE = {"HandleRequestVote": "vote-changes-without-a-request"}
+"""A mutant that clears a vote names the only action that may set one. The judge reports that no action explains it."""
+
 
 class ForgetsMatches(LeaseFreeServer):
     """A leader's reported match indexes go back to 0 whenever its log has an even length. It never explores."""
@@ -36,8 +39,9 @@ def main(names: list[str]) -> None:
             print(f"{name}: no safety violation at this effort", flush=True)
             continue
         actions = [cause.deviation.first.rule for cause in found.causes]
-        right += mutant.action in actions
-        wrong += bool(actions) and mutant.action not in actions
+        is_planted = mutant.action in actions or SAME_RULE.get(mutant.action or "") in found.guards
+        right += is_planted
+        wrong += bool(actions) and not is_planted
         unstated += not actions
         causes = ", ".join(f"{cause.deviation.guard} ({cause.deviation.first.rule})" for cause in found.causes)
         print(f"{name} ({mutant.action}): {found.symptom.rule}: {causes or 'no cause'}", flush=True)

@@ -78,6 +78,8 @@ final class Cluster {
     /** The servers of the cluster. A server in "run" is not among them. */
     final Map<String, Server> servers = new LinkedHashMap<>();
     final Library library;
+    /** The capabilities that the kit would have added by itself, each with the reason why it has not. */
+    final Map<String, String> lacking = new HashMap<>();
 
     private final List<Envelope> messages = new ArrayList<>();
     private final Map<String, Envelope> distinctMessages = new HashMap<>();
@@ -177,6 +179,7 @@ final class Cluster {
         if (request.pendingWrites()) header.put("pending_writes", true);
         var response = Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps)
                 .with("kit", "java " + KIT_VERSION, "options", library.options(), "clock", library.clock());
+        if (!lacking.isEmpty()) response.put("cannot", lacking);
         return promises.isEmpty() ? response : response.with("promises", promises);
     }
 

@@ -53,7 +53,9 @@ abstract class EventLoopServer extends Server {
             var clock = new Cluster.Clock(ticksOf(heartbeat), TICKS_PER_ELECTION, ticksOf(maxElection), 0);
             library = library.withCapability("tick").withClock(clock);
         }
-        new Cluster(MeasuredCluster.makesCalls(library) ? library.withCapability("unreachable") : library).serve();
+        var cluster = new Cluster(MeasuredCluster.makesCalls(library) ? library.withCapability("unreachable") : library);
+        if (library.clock() == null) cluster.lacking.put("tick", UNKNOWN_TIMING);
+        cluster.serve();
     }
 
     // What you define
@@ -144,6 +146,9 @@ abstract class EventLoopServer extends Server {
 
     /** A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats. */
     private static final int MAX_TIMERS = 12;
+
+    private static final String UNKNOWN_TIMING =
+            "the kit could not measure a heartbeat that is shorter than the election timeout; state the timing";
 
     private static Timing timing = MeasuredCluster.UNMEASURED;
 

@@ -16,6 +16,7 @@ final class Failures {
         var first = failure;
         for (int depth = 0; first.getCause() != null && depth < MAX_FRAMES; depth++) first = first.getCause();
         var traceback = new ArrayList<>(Stream.of(first.getStackTrace())
+                .takeWhile(frame -> !frame.getClassName().equals("RewritingLoader")) // it has called main again
                 .filter(frame -> !isRuntime(frame.getClassName()) && frame.getModuleName() == null)
                 .limit(MAX_FRAMES)
                 .map(Failures::describe)

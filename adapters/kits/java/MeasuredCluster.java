@@ -10,12 +10,13 @@ final class MeasuredCluster {
     private static final int CLUSTERS = 12;
     private static final int DELIVERIES = 200;
 
+    /** A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer. */
+    private static final int MAX_RETRY_FACTOR = 3;
+
     private final Cluster cluster;
     private final Queue<Json> waiting = new ArrayDeque<>();
     /** The gaps between heartbeats, and how long followers wait for their first and their second campaign. */
-    private final LongSummaryStatistics gaps = new LongSummaryStatistics(),
-            waits = new LongSummaryStatistics(),
-            retries = new LongSummaryStatistics();
+    private final List<Long> gaps = new ArrayList<>(), waits = new ArrayList<>(), retries = new ArrayList<>();
 
     private MeasuredCluster(Cluster.Library library) {
         cluster = new Cluster(library);
@@ -31,15 +32,18 @@ final class MeasuredCluster {
                 // The samples so far are still true.
             }
             measured.cluster.clear();
-            if (measured.gaps.getCount() == 0 || measured.waits.getCount() == 0) return UNMEASURED;
+            if (measured.gaps.isEmpty() || measured.waits.isEmpty()) return UNMEASURED;
         }
-        long shortest = measured.waits.getMin();
-        long longest = Math.max(measured.waits.getMax(), measured.retries.getMax());
+        long heartbeat = Collections.max(measured.gaps);
+        long shortest = Collections.min(measured.waits);
+        long longestWait = Collections.max(measured.waits);
+        long longest = measured.retries.stream().filter(time -> time <= MAX_RETRY_FACTOR * longestWait).reduce(longestWait, Math::max);
         long margin = (longest - shortest) / 4; // a sample misses the ends of the range
+        // The margin must leave room for a heartbeat, or there could be no runs with ticks.
+        long aboveHeartbeat = (long) Math.min(1.21 * heartbeat, 0.9 * shortest);
+        long minElection = Math.max(Math.max(shortest - margin, shortest / 2), aboveHeartbeat);
         return new EventLoopServer.Timing(
-                Duration.ofNanos(measured.gaps.getMax()),
-                Duration.ofNanos(Math.max(shortest - margin, shortest / 2)),
-                Duration.ofNanos(longest + margin));
+                Duration.ofNanos(heartbeat), Duration.ofNanos(minElection), Duration.ofNanos(longest + margin));
     }
 
     /** Returns whether the adapter defines the method that responds to calls. */
@@ -64,13 +68,13 @@ final class MeasuredCluster {
         var phases = new Random(seed);
         var contacts = new HashMap<Object, Long>();
         for (int round = 0; round < 2 * SERVERS.size(); round++) {
-            long longestPause = waits.getCount() == 0 ? 0 : waits.getMin() / leader.peers().size() / 2;
+            long longestPause = waits.isEmpty() ? 0 : Collections.min(waits) / leader.peers().size() / 2;
             for (var name : leader.peers()) { // the wait may depend on the phase of a periodic check
                 server(name).stepsOf(() -> server(name).idle((long) (phases.nextDouble() * longestPause)));
             }
             for (var message : ask(Json.of("do", "heartbeat", "server", leader.name))) {
                 var earlier = contacts.put(message.get("to"), leader.loop.now);
-                if (earlier != null) gaps.accept(leader.loop.now - earlier);
+                if (earlier != null) gaps.add(leader.loop.now - earlier);
             }
             deliverAll();
         }
@@ -79,7 +83,7 @@ final class MeasuredCluster {
                 long start = server(name).loop.now;
                 var sent = ask(Json.of("do", "timeout", "server", name));
                 if (sent.stream().anyMatch(message -> EventLoopServer.VOTE_REQUESTS.contains(message.get("type")))) {
-                    samples.accept(server(name).loop.now - start);
+                    samples.add(server(name).loop.now - start);
                 }
             }
         }

@@ -50,7 +50,7 @@ class Cluster {
   }
 
   async #ask(member, request) {
-    const reason = this.#library.unsupported?.[request.do];
+    const reason = member.server.unsupported?.[request.do] ?? this.#library.unsupported?.[request.do];
     if (reason) return { unsupported: reason };
     if (!member.knows(request.do)) return { unsupported: `this adapter does not know ${request.do}` };
     return { steps: await member.execute(request) };
@@ -76,7 +76,7 @@ class Cluster {
     this.#messages = new Messages(false);
     this.#distinctMessages = new Messages(true);
     this.#members = new Map([...servers, ...spares].map((name) => [name, this.#newMember(name, this.#messages)]));
-    const { server, capabilities = [], clock = this.#library.clock } = this.#members.get(servers[0]);
+    const { server, capabilities = [], lacking, clock = this.#library.clock } = this.#members.get(servers[0]);
     if (spares.length > 0 && !server.change && !server.changeVoters) return { unsupported: "no membership changes" };
     if (pending_writes && !server.store) return { unsupported: "no pending writes" };
     const promises = this.#library.promises?.(server.host) ?? [];
@@ -90,6 +90,7 @@ class Cluster {
       promises: promises.length > 0 ? promises : undefined,
       options,
       clock,
+      cannot: lacking,
       steps,
     };
   }

@@ -10,6 +10,10 @@ class UnreadableError extends TypeError {
   constructor(what, field) {
     super(`cannot read ${what} in ${field}: return its state from hashed() if a step depends on it, and add the field to leftOut`);
   }
+
+  toString() {
+    return this.message;
+  }
 }
 
 const privateFieldsByClass = new Map();

@@ -27,10 +27,14 @@ const BRIEF_PAUSE_MS = 10;
 const ROUNDING_MS = 1e-6;
 
 const UNMEASURED = { heartbeat: 0, minElection: 0, maxElection: 30_000 };
+const UNKNOWN_TIMING = "the kit could not measure a heartbeat that is shorter than the election timeout; state the timing";
 
 const MEASURED_SERVERS = ["1", "2", "3", "4", "5"];
 const MEASURED_CLUSTERS = 12;
 const MEASURED_DELIVERIES = 200;
+
+/** A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer. */
+const MAX_RETRY_FACTOR = 3;
 
 /** A server on an event loop. Each timer with a visible effect and each failed call is a step. */
 class LoopMember extends Member {
@@ -47,6 +51,10 @@ class LoopMember extends Member {
 
   get capabilities() {
     return [...(this.clock ? ["tick"] : []), ...(this.server.respond ? ["unreachable"] : [])];
+  }
+
+  get lacking() {
+    return this.clock ? undefined : { tick: UNKNOWN_TIMING };
   }
 
   get clock() {
@@ -316,13 +324,13 @@ async function measureTiming(newServer) {
     await new MeasuredCluster(newServer, seed).measure(samples).catch(() => idle(() => {}));
     if (samples.gaps.length === 0 || samples.waits.length === 0) return UNMEASURED;
   }
-  const [shortest, longest] = [Math.min(...samples.waits), Math.max(...samples.waits, ...samples.retries)];
+  const { gaps, waits, retries } = samples;
+  const [heartbeat, shortest] = [Math.max(...gaps), Math.min(...waits)];
+  const longest = Math.max(...[...waits, ...retries].filter((time) => time <= MAX_RETRY_FACTOR * Math.max(...waits)));
   const margin = (longest - shortest) / 4; // a sample misses the ends of the range
-  return {
-    heartbeat: Math.max(...samples.gaps),
-    minElection: Math.max(shortest - margin, shortest / 2),
-    maxElection: longest + margin,
-  };
+  // The margin must leave room for a heartbeat, or there could be no runs with ticks.
+  const minElection = Math.max(shortest - margin, shortest / 2, Math.min(1.21 * heartbeat, 0.9 * shortest));
+  return { heartbeat, minElection, maxElection: longest + margin };
 }
 
 module.exports = { LoopMember, measureTiming };

@@ -1,10 +1,11 @@
 """The features that an adapter offers."""
 
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, DeclaredOptions
+from raftproof.adapter.protocol import Adapter, AdapterError, Capability, ClusterSetup, DeclaredOptions
 from raftproof.model import Network
 from raftproof.oracle.trace.safety import DURABILITY
 
@@ -17,6 +18,7 @@ class Capabilities(NamedTuple):
     can: frozenset[str]
     assumptions: tuple[str, ...] = ()
     options: DeclaredOptions = {}  # noqa: RUF012
+    cannot: Mapping[Capability, str] = {}
 
 
 def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008
@@ -34,4 +36,6 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
                 can |= {"change"}
     network, durability = cluster.validator.assumptions
     durability = DURABILITY[True] if "pending_writes" in can else durability
-    return Capabilities(cluster.implementation, cluster.network, can, (network, durability), cluster.declared_options)
+    return Capabilities(
+        cluster.implementation, cluster.network, can, (network, durability), cluster.declared_options, cluster.cannot
+    )

@@ -50,12 +50,12 @@ class DriftingClocks:
 def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
     """Return the timer that has fired in the step of a tick or a timer, or None if the step shows none."""
     after = step.state
-    if step.failed_call is not None:
-        return None
     if before.role == "leader":
         if after.role != "leader":
-            return "check_quorum"
+            return None if step.failed_call else "check_quorum"
         return "heartbeat" if step.sends else None
-    has_new_campaign = after.role != "follower" and (after.role, after.term) != (before.role, before.term)
+    # A candidate can win at a timer, too, if it waits until all its calls have ended.
+    is_new_role = after.role != before.role and (before.role, after.role) != ("candidate", "leader")
+    has_new_campaign = after.role != "follower" and (is_new_role or after.term != before.term)
     asks_for_votes = any(isinstance(message, RequestVote | PreVote) for message in step.sends)
-    return "timeout" if has_new_campaign or asks_for_votes else None
+    return "timeout" if has_new_campaign or (asks_for_votes and not step.failed_call) else None

@@ -141,6 +141,7 @@ class AdapterCluster:
         # With pending writes, each write is an event, so no crash needs to be within a step.
         self.can = frozenset(response.can) - ({"crash_after"} if self.has_pending_writes else set())
         self.can -= {"check_quorum", "hears_leader"} if setup.options.ticks else set()  # the library's timers decide
+        self.cannot = response.cannot
         self.declared_options = response.options
         self.declared_clock = response.clock
         self.clocks = DriftingClocks(self.servers, response.clock.max_drift if response.clock else 0)

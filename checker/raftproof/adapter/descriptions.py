@@ -71,7 +71,7 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
 
 def describe_step(step: TraceStep) -> str:
     """Return the input of a step as the rest of a sentence that begins with its server."""
-    if step.failed_call:
+    if step.failed_call and step.event != "timeout":
         ending = "time out" if step.timer else "fail"
         return f"sees its call {step.failed_call.content_text()} to server {step.failed_call.to} {ending}"
     if step.message:

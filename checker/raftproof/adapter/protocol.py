@@ -233,6 +233,8 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
     can: tuple[Capability, ...] = ()
+    cannot: Mapping[Capability, str] = {}
+    """The reason for each capability that the user may expect, but that the kit could not provide."""
     promises: tuple[str, ...] = ()
     """The names of the optional duties that the library fulfils with the options of this run."""
     options: DeclaredOptions = {}

@@ -59,7 +59,7 @@ class CheckedCluster(AdapterCluster):
             where = describe_event(last.event, last.message)
             reason = failure_text(self.violation.reason, self.traceback)
             raise WrongAnswerError(f"{where}: violates {self.violation.rule}: {reason}")
-        if event.do in self.unsupported:
+        if event.do in self.unsupported and event.do != "read":
             raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
         return is_executed
 
@@ -288,7 +288,7 @@ class QuestionScripts:
         for _ in range(ELECTION_ROUNDS):
             steps = cluster.steps_of("timeout", spare)
             is_passive = cluster.states[spare].role == "follower" and not vote_requests(steps)
-            expect(is_passive, f"{spare} campaigns, although it has never been a member")
+            expect(is_passive, f"server {spare} campaigns, although it has never been a member")
 
 
 def measure_timers(cluster: CheckedCluster) -> list[tuple[str, str | None]]:

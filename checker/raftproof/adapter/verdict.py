@@ -373,6 +373,7 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     can = suite.capabilities.can
     if "applied" not in can:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
+    yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
     if "run" not in can:
         yield SkippedPart("explorations", 'the adapter has no state hash ("run")')
     for result in suite.results:

@@ -117,12 +117,18 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
         if guard not in listed:
             listed.add(guard)
             # A deviation that only appears with or after another one is probably its effect.
-            owners[guard] = next((owners[other] for other in (guard, *sorted(each.guards)) if other in owners), guard)
+            candidates = (owners[other] for other in (guard, *sorted(each.guards)) if other in owners)
+            owners[guard] = next((key for key in candidates if not hides(groups[key][0], each)), guard)
             groups[owners[guard]].append(each)
         elif Finding(each).is_neglect:  # under other circumstances, it may be another bug
             groups[owners[guard]].append(each)
     findings = [finding_of(group, key) for key, group in groups.items()]
     return sorted(findings, key=rank)
+
+
+def hides(main: R, deviation: R) -> bool:
+    """Return whether a deviation is unsafe, and would be listed as a variant of one that is not."""
+    return main.symptom.kind == "deviation" and Finding(deviation).is_unsafe and not Finding(main).is_unsafe
 
 
 def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:

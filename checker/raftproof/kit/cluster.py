@@ -72,6 +72,7 @@ class Cluster:
             "promises": list(server.promises()),
             "options": dict(server.declared_options),
             "clock": dict(first.clock),
+            "cannot": dict(first.lacking),
         }
         return {
             "peer": self.name,

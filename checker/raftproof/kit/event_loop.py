@@ -72,8 +72,8 @@ class EventLoopServer(Server):
     An exception that no task handles is a failure of the library, unless a failed call has caused it.
 
     Attributes:
-        timing: The library's timers. By default, the kit measures them. If you state them, raftproof also checks that
-            the library keeps to them.
+        timing: The library's timers, as a `LibraryTiming`. By default, the kit measures them. If you state them,
+            raftproof also checks that the library keeps to them.
         loop: The event loop of the running server.
     """
 
@@ -113,7 +113,7 @@ class EventLoopServer(Server):
         self.host.send(peer, call)
         try:
             return await call.reply
-        except CallError:
+        except (CallError, asyncio.CancelledError):  # the library may have a timeout of its own
             self.failed_calls.append(call)
             raise
         finally:

@@ -89,6 +89,11 @@ class ObservedServer:
         return [*can, "pending_writes"] if hasattr(self.server, "store") else can
 
     @property
+    def lacking(self) -> Mapping[str, str]:
+        """The capabilities that the kit would have added by itself, each with the reason why it has not."""
+        return {}
+
+    @property
     def clock(self) -> Mapping[str, float]:
         return self.server.declared_clock
 

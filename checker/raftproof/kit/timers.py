@@ -39,10 +39,14 @@ MAX_TIMERS = 12
 """A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats."""
 
 UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
+UNKNOWN_TIMING = "the kit could not measure a heartbeat that is shorter than the election timeout; state the timing"
 
 MEASURED_SERVERS = ("1", "2", "3", "4", "5")
 MEASURED_CLUSTERS = 12
 MEASURED_DELIVERIES = 200
+
+MAX_RETRY_FACTOR = 3
+"""A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer."""
 
 
 class ObservedLoopServer(ObservedServer):
@@ -64,6 +68,10 @@ class ObservedLoopServer(ObservedServer):
     def capabilities(self) -> list[str]:
         makes_calls = type(self.server).respond is not EventLoopServer.respond
         return [*super().capabilities, *(["tick"] if self.clock else []), *(["unreachable"] if makes_calls else [])]
+
+    @property
+    def lacking(self) -> Mapping[str, str]:
+        return {} if self.clock else {"tick": UNKNOWN_TIMING}
 
     @property
     def clock(self) -> Mapping[str, float]:
@@ -196,6 +204,7 @@ class ObservedLoopServer(ObservedServer):
         """Fire the timers that are due by a time, and yield after each timer with a visible effect."""
         server, host = self.server, self.server.host
         self._seed()
+        server.failed_calls.clear()  # an earlier input may have cancelled calls that it no longer needed
         applied = len(self._applied)
         while timer := server.loop.fire_next(until, set_before):
             self._raise_errors()
@@ -338,6 +347,9 @@ def measure_timing(new_server: Callable[[Host], Server]) -> LibraryTiming:
             member.discard()
         if not (gaps and waits):
             return UNMEASURED
-    shortest, longest = min(waits), max(waits + retries)
+    heartbeat, shortest = max(gaps), min(waits)
+    longest = max(time for time in waits + retries if time <= MAX_RETRY_FACTOR * max(waits))
     margin = (longest - shortest) / 4  # a sample misses the ends of the range
-    return LibraryTiming(max(gaps), max(shortest - margin, shortest / 2), longest + margin)
+    # The margin must leave room for a heartbeat, or there could be no runs with ticks.
+    min_election = max(shortest - margin, shortest / 2, min(1.21 * heartbeat, 0.9 * shortest))
+    return LibraryTiming(heartbeat, min_election, longest + margin)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from raftproof.engine import Counterexample
 from raftproof.model.properties import RAISED
-from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
+from raftproof.report.narration.records import DOWN, NarratedStep, Narration, Note, ShownState
 from raftproof.wording import counted, server_phrase
 from raftproof.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 
@@ -142,9 +142,12 @@ def server_lines(narration: Narration, moment: str = "At the end", columns: int 
         return
     has_terms = any(entry.term for state in states for entry in state.log)
     yield f"{moment} ({LOG_LEGEND}):" if has_terms or not any(state.log for state in states) else f"{moment}:"
-    role_width = max(len(state.role) for state in states)
-    for name, state in zip(narration.lanes, states, strict=True):
-        prefix = f"  {server_phrase(name)}  {state.role:{role_width}}  term {state.term}  commit {state.commit}  log "
+    roles = [
+        DOWN if name in narration.stay_down else state.role for name, state in zip(narration.lanes, states, strict=True)
+    ]
+    role_width = max(map(len, roles))
+    for name, role, state in zip(narration.lanes, roles, states, strict=True):
+        prefix = f"  {server_phrase(name)}  {role:{role_width}}  term {state.term}  commit {state.commit}  log "
         yield from wrapped(_log_text(state), prefix, columns=columns)
 
 

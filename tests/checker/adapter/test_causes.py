@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -11,11 +12,12 @@ import pytest
 
 from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
 from raftproof.adapter.findings.saved import read_schedule
-from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
-from raftproof.adapter.reference import ReferenceServer
+from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
+from raftproof.adapter.reference import LeaseFreeServer, ReferenceServer
 from raftproof.adapter.replay import Schedule
 from raftproof.findings.merging import Finding, merge_findings
 from raftproof.kit import Cluster, Json, Server
+from raftproof.raft import MUTANTS
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.documents import report_document
 from raftproof.report.findings.page import report_page, save_report
@@ -84,6 +86,24 @@ def test_the_rightful_leader_is_not_blamed() -> None:
     assert [(step, deviation.guard) for step, deviation in found.causes] == [(6, "lead-without-a-quorum")]
     assert "In step 6, server 1 deviates" in " ".join(brief(judgement).split())
     assert "quorum" not in str(found.saved.steps[4].marks)  # server 2 has two of three votes
+
+
+def test_an_early_change_is_not_blamed_for_the_members_of_a_snapshot() -> None:
+    variants = tuple(MUTANTS[name].variant for name in ("change-before-own-commit", "snapshot-has-uncommitted-members"))
+    adapter = Cluster("two bugs", partial(LeaseFreeServer, type("TwoBugs", variants, {})))
+    cluster = ScriptedCluster(adapter, "12", "3", options=ClusterOptions(batch=1))
+    cluster.ask("timeout", "1")
+    cluster.exchange("1", "2")
+    cluster.pass_on("1", "2")
+    cluster.execute_at("change", "1", member="3", to="voter")
+    cluster.pass_on("2", "1")
+    cluster.ask("compact", "1")
+    cluster.take("1", "3")
+    cluster.ask("heartbeat", "1")
+    cluster.pass_on("1", "3")
+    found = replayed(adapter, Schedule(cluster.setup, tuple(cluster.events))).findings[0].main
+    assert "change-before-an-own-commit" in cluster.deviations
+    assert (found.symptom.rule, found.guards) == ("State Machine Safety", {"snapshot-of-other-members"})
 
 
 def test_all_formats_number_the_steps_alike(tmp_path: Path) -> None:
@@ -184,4 +204,4 @@ def test_nine_findings_fit_in_eighty_lines(monkeypatch: pytest.MonkeyPatch) -> N
     judgement = replace(judgement, findings=(Finding(main, (main,) * 5),) * 9)
     assert len(brief(judgement).splitlines()) <= 80
     assert brief(judgement).count("At the end") == 1
-    assert report_text(adapter_report(judgement)).count("At the end") == 9
+    assert report_text(adapter_report(judgement)).count("At the end") == 9 * 6

@@ -109,7 +109,30 @@ class SleepsForItsDisk(Raft):
         return reply
 
 
-DESIGNS = [PollsItsDeadline, ReadsTheDate, ChecksAFlag, HasALoopForEachPeer, SleepsForItsDisk]
+class RetriesItsVoteRequests(Raft):
+    async def request_vote(self, peer: str) -> None:
+        term = self.term
+        for _ in range(2):
+            if (self.role, self.term) == ("candidate", term) and peer not in self.votes:
+                await super().request_vote(peer)
+
+
+class BeatsSlowly(Raft):
+    def heartbeat(self) -> None:
+        if self.role == "leader":
+            self.set_timer("heartbeat", asyncio.get_running_loop().call_later(0.1, self.heartbeat))
+            self.for_each_peer(self.replicate)
+
+
+DESIGNS = [
+    RetriesItsVoteRequests,
+    BeatsSlowly,
+    PollsItsDeadline,
+    ReadsTheDate,
+    ChecksAFlag,
+    HasALoopForEachPeer,
+    SleepsForItsDisk,
+]
 
 
 def failed_questions(judgement: AdapterJudgement) -> list[str]:
@@ -133,6 +156,47 @@ def test_a_design_gives_no_false_alarm(library: type, cluster_of: Callable[..., 
 def test_stated_timers_are_checked(cluster_of: Callable[..., Cluster]) -> None:
     judgement = judge_adapter(cluster_of(timing=LibraryTiming(0.05, 0.6, 0.9)), only=["self-check"])
     assert "a follower campaigns only" in failed_questions(judgement)[0]
+
+
+def test_the_report_says_why_there_are_no_ticks(cluster_of: Callable[..., Cluster]) -> None:
+    judgement = judge_adapter(cluster_of(timing=LibraryTiming(0.15, 0.15, 0.3)), only=["self-check"])
+    assert any(reason.startswith('the capability "tick": the kit could not') for reason in judgement.left_out)
+
+
+def test_a_call_that_the_library_gives_up_is_named(cluster_of: Callable[..., Cluster]) -> None:
+    cluster = ScriptedCluster(cluster_of(HasALoopForEachPeer), "123")
+    cluster.elect("1", "123")
+    cluster.ask("heartbeat", "1")
+    assert [step.failed_call.to for step in cluster.executed[-1].steps] == ["2", "3"]
+
+
+@pytest.mark.parametrize("forgotten", ["3", None])
+def test_a_follower_that_has_answered_is_owed_heartbeats(
+    forgotten: str | None, cluster_of: Callable[..., Cluster]
+) -> None:
+    class Forgetful(HasALoopForEachPeer):
+        async def replicate(self, peer: str) -> None:
+            if peer != forgotten or self.commit == 0:
+                await super().replicate(peer)
+
+    cluster = ScriptedCluster(cluster_of(Forgetful, timing=LibraryTiming(0.05, 0.15, 0.3)), "123")
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123", "a")
+    for _ in range(8):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("123")
+    assert list(cluster.deviations) == ["send-heartbeats"] * bool(forgotten)
+
+
+def test_reads_can_be_limited_to_runs_with_ticks() -> None:
+    class HasALease(CoreOnALoop):
+        def start(self) -> None:
+            self.unsupported = {} if self.host.ticks else {"read": "a lease needs ticks"}
+            super().start()
+
+    judgement = sampled(Cluster("", partial(HasALease, Core)), 2_000, only=["self-check", "ticks"])
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.statistics["reads answered"]
 
 
 def test_a_crash_runs_no_clean_up(cluster_of: Callable[..., Cluster]) -> None:

@@ -17,8 +17,11 @@ from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from raftproof.cli.main import main
 from raftproof.report.counterexample_file import narrated
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.page import save_report
 from raftproof.report.web.page import Page as ReportPage
 from raftproof.report.web.page import html
+from tests.checker.adapter.test_causes import two_leaders
 from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry
 from tests.conftest import ROOT
 
@@ -333,3 +336,19 @@ def test_only_the_own_page_can_drive_the_server(url: str) -> None:
     assert status("", None, Host="evil.example") == 400
     assert [status("ask", body, Origin=own) for body in (b"[", b"\xff")] == [400, 400]
     assert status("ask", b"", Origin=own, **{"Content-Length": "2000001"}) == 413
+
+
+@pytest.mark.parametrize("width", [1280, 390])
+def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp_path: Path, width: int) -> None:
+    save_report(adapter_report(two_leaders()), tmp_path)
+    page.set_viewport_size({"width": width, "height": 900})
+    page.goto((tmp_path / "report.html").as_uri())
+    page.get_by_role("link", name="step 6").click()
+    expect(page.locator("#steps [aria-current]")).to_contain_text("server 1 becomes leader of term 2")
+    expect(page.locator("#servers .role", has_text="leader")).to_have_count(2)
+    page.locator(".contents a").last.click()
+    expect(page.locator("[data-finding]:visible h2")).to_contain_text("Harmless deviation: skip-terms")
+    expect(page.locator("#position-text")).to_have_text("After step 3 of 3")
+    page.keyboard.press("ArrowLeft")
+    expect(page.locator("#position-text")).to_have_text("After step 2 of 3")
+    assert page.evaluate("document.documentElement.scrollWidth") <= width

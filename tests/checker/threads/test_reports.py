@@ -84,3 +84,12 @@ def test_the_recording_is_that_of_the_simulation(tmp_path: Path, request: pytest
     if request.config.getoption("--rewrite"):
         OUTPUT.write_bytes(gzip.compress(run.output, mtime=0))
     assert report_text(report_of(list(run.events))) == report_text(report_of(recorded_events()))
+
+
+def test_an_unreadable_story_shows_who_proposed_a_command_and_invents_no_term() -> None:
+    events = [each for each in recorded_events() if each.kind not in ("state", "promise")]
+    text = report_text(report_of([events[0], RunEvent("unreadable", text="no vote field"), *events[1:]]))
+    story, _, end = text.partition("At the end")
+    assert story.index("s0 gets the command x1") < story.index("s0 applies x1")
+    assert end.startswith(":")
+    assert "log [x1]" in end

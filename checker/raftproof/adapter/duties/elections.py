@@ -23,8 +23,8 @@ def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
     """A voter whose election timer expires begins a campaign."""
     running = turn.history.views.keys() - turn.history.down  # a library may know that it has no connections
     if turn.before.may_campaign and turn.before.is_quorum(running) and not turn.memory.was_refused:
-        gives_up_first = turn.before.role != "follower" and turn.after.role == "follower"
-        yield Due(turn.begins_campaign or gives_up_first)
+        ends_last_campaign = turn.before.role != "follower" and turn.after.role in ("follower", "leader")
+        yield Due(turn.begins_campaign or turn.asks_again or ends_last_campaign)
 
 
 @duty(
@@ -35,7 +35,9 @@ def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
 )
 def campaign_for_a_reason(turn: Turn) -> Iterator[Due]:
     """A voter campaigns only at an election timeout, or because its leader asks it to."""
-    has_reason = turn.input in ("timeout", "tick", msg.TimeoutNow, msg.Other, *VOTES) or turn.memory.excuse
+    has_reason = (
+        turn.input in ("timeout", "tick", "unreachable", msg.TimeoutNow, msg.Other, *VOTES) or turn.memory.excuse
+    )
     if not has_reason and turn.is_steady_voter(turn.server) and not turn.may_be_sole_voter:
         yield Due(not turn.begins_campaign)
 
@@ -100,6 +102,10 @@ def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     campaign = turn.memory.campaign
     if campaign and turn.input is AWAITED_VOTE.get(turn.before.role) and campaign.is_granted_by(turn.delivery):
         granted = {*campaign.granted, turn.message.sender}
+        # A voter that has entered the term of a pre-vote already may say so, even if it grants the pre-vote.
+        may_follow = turn.before.term < turn.after.term <= turn.history.views[turn.message.sender].term
+        if may_follow and turn.after.role == "follower":
+            return
         if turn.before.is_voter(turn.server) and turn.before.is_quorum(granted):
             yield Due(turn.after.role not in (turn.before.role, "follower"), turn.sender)
 

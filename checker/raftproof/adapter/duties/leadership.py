@@ -36,7 +36,7 @@ class MemberLink:
         is_heartbeat: Whether it is an empty heartbeat, whose rejection may only make the leader begin to probe.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
         has_snapshot: Whether it was sent a snapshot. A leader that awaits one may probe without backing off.
-        silent_heartbeats: The heartbeat timeouts since `last_sent`.
+        silent_heartbeats: The heartbeat timeouts since `last_sent`, or since the reply to a call.
         round_start: The position of the last heartbeat.
         progress: The state of the member's replication at that heartbeat.
         stuck_rounds: The rounds in a row in which nothing was lost, and `progress` did not change.
@@ -65,6 +65,8 @@ class MemberLink:
             self.answered = max(self.answered or request.at, request.at)
         self.acknowledged, self.rejected = self.acknowledged_after(turn), self.rejected_after(turn)
         self.is_waiting &= self._awaited_response(turn) is None
+        if turn.history.makes_calls:
+            self.silent_heartbeats = 0
         if request:
             self.unanswered = [sent for sent in self.unanswered if sent is not request.message]
 

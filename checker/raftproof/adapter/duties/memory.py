@@ -93,7 +93,7 @@ class ServerMemory:
             self.campaign, self.excuse, self.was_refused = campaign if is_usual else None, None, False
         elif not turn.is_clear or turn.after.term != turn.before.term:
             self.campaign = None
-        elif self.campaign and turn.input == "heartbeat":
+        elif self.campaign and (turn.input == "heartbeat" or turn.asks_again):
             self.campaign.may_have_expired = True
         elif self.campaign and turn.input in VOTES:
             if self.campaign.is_granted_by(turn.delivery):
@@ -124,6 +124,6 @@ class ServerMemory:
             self.lease_tick = turn.at.tick
         elif turn.begins_campaign:
             self.lease_tick = None
-        is_reset = hears_leader or has_voted or has_changed or turn.begins_campaign
+        is_reset = hears_leader or has_voted or has_changed or turn.begins_campaign or turn.asks_again
         if is_reset or not (turn.is_clear and after.may_campaign):
             self.timer_tick = turn.at.tick

@@ -4,9 +4,13 @@ from collections.abc import Iterator
 
 from raftproof.adapter.duties.definition import Due, Turn, duty
 from raftproof.adapter.duties.history import RunTime
+from raftproof.adapter.duties.leadership import MemberLink
 
 SILENT_HEARTBEATS = 1
 """The heartbeat timeouts that a leader may skip for a member, for example because it has just sent it entries."""
+
+SILENT_CALLS = 2
+"""The heartbeats that a leader which makes calls may send to each other member before it is a member's turn."""
 
 QUORUM_CHECK_TIMEOUTS = 2
 """A quorum check may need two election timeouts, because the first one only forgets who has answered."""
@@ -70,6 +74,15 @@ def wait_after_a_vote(turn: Turn) -> Iterator[Due]:
 # Leaders
 
 
+def is_call_overdue(link: MemberLink, turn: Turn) -> bool:
+    """A library that makes calls may wait for its last one to end, and may have a heartbeat timer for each member."""
+    if link.is_waiting:
+        return False
+    if clock := turn.history.clock:
+        return turn.at.tick - max(link.last_sent.tick, link.heard_tick) == clock.min_election_ticks
+    return link.silent_heartbeats >= SILENT_CALLS * len(turn.leadership.links)
+
+
 @duty(
     "leader",
     "heartbeat",
@@ -84,12 +97,12 @@ def send_heartbeats(turn: Turn) -> Iterator[Due]:
     if not (turn.stays_leader and turn.is_steady_voter(turn.server)) or turn.appends:
         return
     for peer, link in turn.leadership.links.items():
-        if clock:
+        if turn.history.makes_calls:
+            is_overdue = is_call_overdue(link, turn)
+        elif clock:
             is_overdue = turn.at.tick - link.last_sent.tick == clock.min_election_ticks
         else:
             is_overdue = link.silent_heartbeats >= SILENT_HEARTBEATS
-        if turn.history.makes_calls and not (link.answered and link.answered.position > link.last_sent.position):
-            is_overdue = False  # it may be waiting for its last call to end, or backing off after a failure
         is_sent = peer in turn.replicates_to
         if is_sent or (is_overdue and peer not in turn.history.down and turn.after.is_member(peer)):
             yield Due(is_sent, peer, link.last_sent.position)

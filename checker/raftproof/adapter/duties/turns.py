@@ -36,6 +36,7 @@ class ObservedTurn:
         refused: The clients' requests that the server has refused in this turn.
         replicates_to: The servers to which it sends entries, a snapshot or a heartbeat.
         begins_campaign: Whether it asks for votes or pre-votes, or elects itself.
+        asks_again: Whether it sends one more request of a campaign that has begun earlier.
         is_heartbeat: Whether a leader's heartbeat timer expires.
     """
 
@@ -52,6 +53,7 @@ class ObservedTurn:
     refused: list[str] = field(default_factory=list)
     replicates_to: set[str] = field(default_factory=set)
     begins_campaign: bool = False
+    asks_again: bool = False
     stays_leader: bool = False
     is_heartbeat: bool = False
 
@@ -65,15 +67,27 @@ class ObservedTurn:
         self.after = after
         for step in steps:
             self.refused += step.refused
+            if self._continues_campaign(step):
+                self.asks_again = True
+            elif any(isinstance(message, VOTE_REQUESTS) for message in step.sends):
+                self.begins_campaign = True
             for message in step.sends:
                 self.sends.append(message)
-                self.begins_campaign |= isinstance(message, VOTE_REQUESTS)
                 if isinstance(message, FROM_LEADER):
                     self.replicates_to.add(message.to)
         old, new = self.before.state, after.state
         self.begins_campaign |= new.role != "follower" and new.term > old.term
         self.stays_leader = old.role == new.role == "leader" and old.term == new.term
         self.is_heartbeat = self.input == "heartbeat" or (self.input == "tick" and bool(self.replicates_to))
+
+    def _continues_campaign(self, step: msg.TraceStep) -> bool:
+        """Return whether a library that makes calls only repeats one vote request, or goes on to the next voter."""
+        history, before = self.history, self.before.state
+        if not history.makes_calls or (step.state.term, step.state.role) != (before.term, before.role):
+            return False
+        asks_one = sum(isinstance(message, VOTE_REQUESTS) for message in step.sends) == 1
+        has_campaigned = history.campaigned[self.server] > history.started[self.server]
+        return asks_one and has_campaigned and (step.failed_call is not None or len(self.others) > 1)
 
     @property
     def delivery(self) -> SentMessage:

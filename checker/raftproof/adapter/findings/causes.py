@@ -61,13 +61,15 @@ def unsafe_in(steps: Iterable[StoryStep | None], is_relevant: GuardFilter) -> Ca
 
 
 def causes_of(rule: str, story: Sequence[StoryStep]) -> tuple[DeviatingStep, ...]:
-    """Return the causes of the violation in the last step of a story, with the first step for each guard."""
+    """Return the causes of the violation in the last step of a story, in the order of their steps."""
     search = CauseSearch(story)
     explain = EXPLANATIONS.get(rule, CauseSearch.of_one_step)
-    first: dict[str, DeviatingStep] = {}
+    causes: list[DeviatingStep] = []
     for cause in sorted(next(filter(None, explain(search)), []), key=lambda cause: cause.step):
-        first.setdefault(cause.deviation.guard, cause)
-    return tuple(first.values())
+        # One mistake may make several guards false in a step, and may be repeated in later steps.
+        if not any(cause.step == other.step or cause.deviation.guard == other.deviation.guard for other in causes):
+            causes.append(cause)
+    return tuple(causes)
 
 
 def led_term(step: StoryStep) -> int | None:
@@ -100,9 +102,11 @@ class CauseSearch:
         yield [cause for election in elections for cause in self._unelected(election)]
         # Both had a quorum. So a server has voted twice, or the quorums belong to different configurations.
         voters = [{vote.server for vote in self._votes_for(election)} | {election.server} for election in elections]
-        for server in set.intersection(*voters) if voters else ():
+        common = set.intersection(*voters) if voters else set()
+        for server in sorted(common):
             yield self._forgotten_votes(server, term)
-        yield self._of_members()
+        if not common:
+            yield self._of_members(elections)
 
     def of_one_vote(self) -> Iterator[Causes]:
         yield unsafe_in([self._last], is_about_votes)
@@ -119,11 +123,13 @@ class CauseSearch:
 
     def of_other_commit(self) -> Iterator[Causes]:
         last = self._last
-        if last.after.commit <= last.before.commit:  # the state machine, or a snapshot, contradicts its own log
-            yield unsafe_in([last], lambda deviation: is_about_entries(deviation) or is_about_members(deviation))
-            yield unsafe_in([self._sender_of(last)], is_about_members)
-            return
         lost = self._missing(last, range(1, min(last.after.commit, len(self._first_commits)) + 1))
+        if type(last.received) is msg.InstallSnapshot and not lost:  # only its members can be wrong
+            yield unsafe_in([self._sender_of(last)], is_about_members)
+        if last.after.commit <= last.before.commit or not lost:  # no other commit contradicts the step
+            yield unsafe_in([last], is_about_entries) or unsafe_in([last], is_about_members)
+            yield self._grounds_of(last) if last.after.commit > last.before.commit else []
+            return
         yield from self._of_lost_entries(lost, [last], self._election_behind(last))
 
     def of_deleted_entry(self) -> Iterator[Causes]:
@@ -174,7 +180,8 @@ class CauseSearch:
         yield unsafe_in(commits, is_about_commits) + unelected + unsafe_in(holders + requests, named(UNFIT_CANDIDATE))
         yield unsafe_in(commits, is_about_logs)
         yield [cause for commit in commits for cause in self._grounds_of(commit)]
-        yield self._of_members()
+        if not (lost and holders):  # otherwise, the two quorums had a server in common
+            yield self._of_members([*commits, *filter(None, [election])])
         yield from self._of_logs([*commits, *votes, *filter(None, [election])])
 
     def _grounds_of(self, commit: StoryStep) -> Causes:
@@ -198,8 +205,11 @@ class CauseSearch:
         elections = {step.number: step for step in map(self._election_behind, writes) if step}
         yield [cause for election in elections.values() for cause in self._unelected(election)]
 
-    def _of_members(self) -> Causes:
-        return unsafe_in(self._steps, is_about_members)
+    def _of_members(self, decisions: Sequence[StoryStep]) -> Causes:
+        """Return the deviations by which elections or commits have used configurations with disjoint quorums."""
+        used = [state.configuration for step in decisions for state in (step.before, step.after)]
+        sources = (step for step in self._steps if step.after.configuration in used)
+        return unsafe_in(sources, is_about_members) or unsafe_in(self._steps, is_about_members)
 
     def _unelected(self, election: StoryStep) -> Causes:
         """Return the deviations by which a server leads without a right. One with a quorum of votes has the right."""
@@ -210,9 +220,12 @@ class CauseSearch:
 
     def _forgotten_votes(self, server: str, term: int) -> Causes:
         """Return the deviations in the steps in which a server has granted, changed or lost its vote in a term."""
-        own = [step for step in self._steps if step.server == server and term in (step.before.term, step.after.term)]
-        steps = [step for step in own if step.before.vote != step.after.vote or any(map(is_vote, step.sends))]
-        return unsafe_in(steps, is_about_votes)
+        own = [step for step in self._steps if step.server == server]
+        changes = [
+            step for step in own if step.before.vote != step.after.vote and term in (step.before.term, step.after.term)
+        ]
+        grants = [step for step in own if any(is_vote(sent) and sent.term == term for sent in step.sends)]
+        return unsafe_in(changes + grants, is_about_votes)
 
     # Links between steps
 

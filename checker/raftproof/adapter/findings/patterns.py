@@ -123,7 +123,7 @@ def unusual_events_of(run: Sequence[Executed]) -> Iterator[str]:
             yield UNUSUAL_EVENTS["unreachable"]
         if executed.event.do == "read" and executed.before.role != "leader":
             yield "a read at a follower"
-        if executed.event.to == "learner":
+        if executed.event.to == "learner" and not any(step.refused for step in executed.steps):
             members = executed.before.configuration
             yield "a demotion" if members and executed.event.member in members.voters else "a learner"
         if executed.event.do in UNUSUAL_EVENTS:

@@ -18,6 +18,7 @@ from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.adapter.shrinking import shrunk, without_clocks
 from raftproof.findings.budget import LimitReachedError
 from raftproof.findings.causes import DeviatingStep
+from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
 from raftproof.judgement import Deviation, Violation, unmet_requirement
 from raftspec import properties
@@ -63,6 +64,18 @@ class Reproduction:
 
     def server_of(self, step: int) -> str:
         return self.saved.steps[step - 1].server
+
+    @property
+    def title(self) -> str:
+        """The symptom in a few words. That of a failure names its line."""
+        if not self.traceback:
+            return Finding(self).title
+        innermost = self.traceback[-1]
+        caller = next((frame for frame in reversed(self.traceback) if not frame.in_adapter), None)
+        if caller is innermost:
+            return f"the library fails at {innermost.place}"
+        called = f", called by the library at {caller.place}" if caller else ""
+        return f"the adapter fails at {innermost.place}{called}"
 
     @property
     def length(self) -> int:
@@ -262,18 +275,26 @@ def suspects_in(
 def marks_in(story: Sequence[StoryStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
     """Mark the causes, the false guards of a violating step, and the first step with each other unsafe deviation."""
     marks: dict[int, list[Mark]] = defaultdict(list)
-    marked: set[str] = set()
     caused_by = {cause.deviation.guard for cause in causes}
+    marked: set[str] = set()
     for step in story:
+        is_last = step is story[-1] and symptom.kind == "safety"
+        others = []
         for deviation in step.deviations:
-            guard, text = deviation.guard, unmet_requirement(deviation.first) or deviation.first.reason
-            is_last = step is story[-1] and symptom.kind == "safety"
+            guard = deviation.guard
             if DeviatingStep(step.number, deviation) in causes or (is_last and guard in caused_by):
                 title = (
                     f"This step neglects the duty {guard}" if deviation.is_neglect else f"Raft forbids this ({guard})"
                 )
-                marks[step.number].insert(0, Mark(title, text))
+                marks[step.number].append(Mark(title, explanation_of(deviation)))
             elif not deviation.is_neglect and (is_last or (deviation.is_unsafe and guard not in marked)):
-                marks[step.number].append(Mark(f"This step also deviates ({guard})", text))
+                others.append(deviation)
             marked.add(guard)
+        if others:
+            title = f"This step also deviates ({', '.join(deviation.guard for deviation in others)})"
+            marks[step.number].append(Mark(title, "; ".join(map(explanation_of, others))))
     return marks
+
+
+def explanation_of(deviation: Deviation) -> str:
+    return unmet_requirement(deviation.first) or deviation.first.reason

@@ -149,6 +149,9 @@ def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> Save
     reported: Sequence[TraceStep | None] = step.executed.steps or (None,)
     # A request's own step comes first. Its further steps, and those of a timer, have their own inputs.
     is_own = step.request > 0 and step.reported is reported[0] and event.do != "tick"
+    if event.do == "tick" and not step.reported and not has_failed:
+        input = f"does nothing for {counted(step.idle_ticks + 1, 'tick')}"
+        return SavedStep(step.server, input, crashes=event.crash_after is not None, marks=tuple(marks))
     if step.reported and (not is_own or step.reported.timer or step.reported.failed_call):
         input = describe_step(step.reported)
     else:
@@ -157,9 +160,9 @@ def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> Save
     remarks = {
         "again": is_own and step.executed.is_duplicate,
         "just after hearing from a leader": is_own and event.hears_leader,
-        f"after {counted(step.idle_ticks + 1, 'tick')}": event.do == "tick" and step.reported is reported[0],
+        f"after {counted(step.idle_ticks + 1, 'tick')}": event.do == "tick" and step.idle_ticks > 0,
         "with no visible effect": not (step.reported or has_failed or crashes_within or event.do in SILENT_EVENTS),
-        f"and crashes after {counted(event.crash_after or 0, 'effect')}": crashes_within,
+        f"but crashes during this step, {crash_point(event.crash_after or 0)}": crashes_within,
     }
     return SavedStep(
         step.server,
@@ -170,6 +173,12 @@ def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> Save
         crashes=event.do == "crash" or crashes_within,
         marks=tuple(marks),
     )
+
+
+def crash_point(effects: int) -> str:
+    if not effects:
+        return "before it writes or sends anything"
+    return f"after at most {counted(effects, 'disk write or message', 'disk writes or messages')}"
 
 
 def write_schedule(saved: msgspec.Struct, path: Path) -> None:

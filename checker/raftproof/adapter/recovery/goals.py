@@ -105,7 +105,8 @@ class RecoveryGoals:
         while self._readers:
             reader = self._readers[0]
             first = len(cluster.steps)
-            cluster.execute_at("read", reader)
+            if not cluster.execute_at("read", reader) and not cluster.supports("read"):
+                return None  # a library with a lease has reads only in runs with ticks
             is_accepted = reader == leader or any(step.sends for step in cluster.steps[first:])
             self._schedule.deliver_all()
             if is_accepted and reader in members and not self._has_answered(reader):

@@ -248,4 +248,7 @@ def kind_of(executed: Executed) -> Hashable:
     # An entry is stored or committed only once, although the same kind of message keeps arriving.
     is_progress = any(step.log or step.state.commit != executed.before.commit for step in executed.steps)
     event = executed.event
-    return event.do, event.server, event.sender, type(message).__name__, is_positive, is_progress
+    failed_calls = frozenset(type(step.failed_call) for step in executed.steps if step.failed_call)
+    steps_down = executed.before.role != "follower" and any(step.state.role == "follower" for step in executed.steps)
+    effects = is_positive, is_progress, failed_calls, steps_down
+    return event.do, event.server, event.sender, type(message).__name__, effects

@@ -16,6 +16,7 @@ from typing import Literal, get_args
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
+from raftproof.adapter.explore.search import OUT_OF_TIME
 from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
@@ -222,6 +223,9 @@ class AdapterSuite:
                     self.questions.append(answer)
                     if answer.answer == "no":
                         self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
+                    if self.plan.deadline is not None and time.time() > self.plan.deadline:
+                        self.early_end = OUT_OF_TIME
+                        return
             for parts in self._rounds():
                 self._run_round(tasks, parts)
                 if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
@@ -408,14 +412,15 @@ class AdapterSuite:
             if finding.main.symptom.broad not in self._announced:
                 self._announced.add(finding.main.symptom.broad)
                 prefix = "finding: " if finding.kind in VIOLATIONS else ""
-                self._progress(SuiteProgress(prefix + finding.title, is_news=True))
+                self._progress(SuiteProgress(prefix + finding.main.title, is_news=True))
         explored = sum(each.exploration is not None for each in self.results)
         share = min(1, self._spent / (REQUESTS * self.plan.effort))
         steps = sum(each.requests + each.played_steps for each in self.results)
-        self._progress(SuiteProgress(f"{share:.0%} of the budget: {steps:,} steps, {explored} explorations done"))
+        stage = "shrinking the last findings" if share == 1 and result.shrunk else f"{share:.0%} of the budget"
+        self._progress(SuiteProgress(f"{stage}: {steps:,} steps, {explored} explorations done"))
         if result.is_silent and (not result.hangs or sum(each.hangs for each in self.results) >= MAX_HANGS):
             self.early_end = self.early_end or result.error or "the adapter did not respond in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
             self.early_end = self.early_end or FAIL_FAST
         elif self.plan.deadline is not None and time.time() > self.plan.deadline:
-            self.early_end = self.early_end or "the time limit was reached"
+            self.early_end = self.early_end or OUT_OF_TIME

@@ -416,5 +416,5 @@ def check_installed(
         return
     committed = after.configuration_at(after.log.last_change(snapshot.index))
     if committed is not None and not members.has_voters_of(committed):
-        reason = f"it installs the members {members} at {snapshot.index}, but {committed} were committed there"
+        reason = f"a snapshot installs the members {members} at {snapshot.index}, but {committed} were committed there"
         raise violation(properties.STATE_MACHINE_SAFETY, reason)

@@ -96,7 +96,7 @@ class SafetyValidator:
         after = self._server_after(step, known)
         properties = self._properties
         if step.log is not None:  # only now, so that the step has been compared with the specification
-            properties.check_entries(step.log.keep, step.log.entries)
+            self._check_content(step, step.log.keep, step.log.entries, is_sent=False)
         starts = step.event == "start"
         if self._has_pending_writes:
             self._check_with_pending_writes(step, known, after)
@@ -109,8 +109,12 @@ class SafetyValidator:
             self._check_reads(step)
         for message in step.sends:
             if type(message) is msg.AppendEntries and message.entries:
-                properties.check_entries(message.prev_index, message.entries)
+                self._check_content(step, message.prev_index, message.entries, is_sent=True)
         self._servers[step.server] = after
+
+    def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
+        """Check that entries which a step stores or sends have the same content as wherever else they appear."""
+        self._properties.check_entries(prev, entries)
 
     def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
         """Check the properties without two kinds of messages, which bind their sender only through their effects.

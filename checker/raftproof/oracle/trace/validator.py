@@ -37,6 +37,7 @@ from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
 from raftproof.oracle.trace.writes import DiskPromises, own_count
 from raftproof.saved_files import FileKind, parse_signature
 from raftproof.wording import counted
+from raftspec import properties
 
 __all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_id"]
 
@@ -166,6 +167,23 @@ class TraceValidator(SafetyValidator):
         for action in sequence.taken:
             self._action_counts[action] += 1
         return sequence.now
+
+    def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
+        """The specification's logs have no data, so a step that only changes data would deviate from no guard."""
+        try:
+            super()._check_content(step, prev, entries, is_sent)
+        except StepViolation as violation:
+            before = self._servers.get(step.server, self._initial)
+            rule = None
+            if is_sent:
+                rule = ("AppendEntries", "append_entry")
+            elif type(step.message) is msg.AppendEntries:
+                rule = ("HandleAppendEntries", "log")
+            elif before.leader and step.state.role == "leader" and prev < before.log.last:
+                rule = (properties.LEADER_APPEND_ONLY.name, "log")
+            if rule and not self._is_strict:
+                self._note_deviation(StepViolation(rule[0], violation.reason, rule[1]))
+            raise
 
     def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
         """Return the actions that lead to the reported state."""

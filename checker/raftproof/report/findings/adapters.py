@@ -31,9 +31,12 @@ from raftproof.report.findings.content import (
 from raftproof.report.findings.duties import duty_details, duty_sections, duty_summary, times_neglected
 from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.report.narration.schedules import narrate_schedule
-from raftproof.wording import counted, listed, listed_briefly
+from raftproof.wording import counted, listed, listed_briefly, server_phrase
+from raftspec import properties
 
 MAX_SHOWN_KINDS = 4
+
+WITHOUT_GUARDS = (properties.LINEARIZABLE_READS.name, properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name)
 
 EQUAL_HASHES = "states with equal hashes behave alike"
 
@@ -69,7 +72,7 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
     saved = found.saved
     return ShownReproduction(
         found,
-        title=title_of(found),
+        title=found.title,
         reason=reason_of(found),
         summary=variant_text(found),
         size=counted(len(saved.steps), "step"),
@@ -86,13 +89,6 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
             "traceback": found.traceback,
         },
     )
-
-
-def title_of(found: Reproduction) -> str:
-    if not found.traceback:
-        return Finding(found).title
-    frame = found.traceback[-1]
-    return f"the {'adapter' if frame.in_adapter else 'library'} fails at {frame.place}"
 
 
 def traceback_lines(frames: Sequence[StackFrame]) -> Iterator[str]:
@@ -158,7 +154,10 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
             text = deviation_text(deviation.first, subject)
             yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}. {text}")
     if is_safety and not found.causes:
-        yield ReportRow("cause", "unknown: the violation does not depend on any deviation that was noticed")
+        reason = "the specification has no guards for reads and state machines, so begin with the last step"
+        if found.symptom.rule not in WITHOUT_GUARDS:
+            reason = "the violation does not depend on any deviation that was noticed"
+        yield ReportRow("cause", f"unknown: {reason}")
 
 
 def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
@@ -182,11 +181,7 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
             for number, finding in enumerate(judgement.findings, 1)
             if any(guard in other.guards and other.symptom.kind in VIOLATIONS for other in finding.reproductions)
         ]
-        harm = (
-            f"the deviation precedes {listed(effects)}"
-            if effects
-            else "no reported violation follows from the deviation"
-        )
+        harm = f"the deviation precedes {listed(effects)}" if effects else "no finding names it as a cause"
         yield ReportRow("unsafe", f"the safety proof relies on this guard; {harm}")
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 
@@ -194,8 +189,8 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
 def reason_of(found: Reproduction) -> str:
     violation = found.violation
     if found.symptom.kind == "standstill":
-        down = found.saved.down
-        return f"{violation.rule} is violated: with {listed(down) if down else 'no server'} down, {violation.reason}"
+        down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
+        return f"{violation.rule} is violated: with {down} down, {violation.reason}"
     return f"{violation.rule}: {violation.reason}" if is_guard(found) else violation.reason
 
 
@@ -208,7 +203,7 @@ def variant_text(found: Reproduction) -> str:
     needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
     if found.repeating:
         needs += f"; {listed(sorted(found.repeating))} repeat"
-    return f"{title_of(found)}{needs} ({counted(len(found.saved.steps), 'step')})"
+    return f"{found.title}{needs} ({counted(len(found.saved.steps), 'step')})"
 
 
 def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from raftproof.findings.symptoms import VIOLATIONS
-from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding
+from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
 from raftproof.report.findings.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
 from raftproof.report.steps_text import server_lines, story_lines
-from raftproof.wording import join_lines
+from raftproof.wording import counted, join_lines
 from raftproof.wrapping import text_columns, wrapped
 
 INDENT = "   "
@@ -40,7 +40,9 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
         steps = max(MIN_BRIEF_STEPS, BRIEF_STEPS - 2 * len(report.findings[1:]))
         blocks += [list(finding_lines(finding, columns, steps)) for finding in report.findings[:1]]
     else:
-        blocks += [list(finding_lines(finding, columns)) for finding in report.findings]
+        for finding in report.findings:
+            blocks.append(list(finding_lines(finding, columns)))
+            blocks += [list(story_block(name, variant, [], columns)) for name, variant in finding.variants]
     is_rejection = is_brief and judgement.verdict == "reject"
     if report.self_check and not is_rejection:
         blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
@@ -61,14 +63,18 @@ def list_lines(report: FindingsReport) -> Iterator[str]:
     if report.findings:
         yield "Findings, the most severe first:"
     for finding in report.findings:
-        yield from wrapped(f"{finding.main.title} ({finding.main.outline})", f"{finding.number:3}. ")
+        # Without a cause, only the symptom connects the variants, so they may be other bugs.
+        may_differ = finding.variants and finding.kind in ("panic", "standstill")
+        variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
+        yield from wrapped(f"{finding.main.title} ({finding.main.outline}{variants})", f"{finding.number:3}. ")
 
 
 def rejection_lines(report: FindingsReport) -> Iterator[str]:
     """What was not tested matters little once the library is rejected. But a faulty adapter might be the reason."""
     if report.self_check and report.self_check[1]:
         yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")
-    yield "For all stories, and for what was tested, add --verbose." if len(report.findings) > 1 else VERBOSE_HINT
+    has_more = len(report.findings) > 1 or any(finding.variants for finding in report.findings)
+    yield "For all stories, and for what was tested, add --verbose." if has_more else VERBOSE_HINT
 
 
 def overview_lines(report: FindingsReport) -> Iterator[str]:
@@ -104,22 +110,28 @@ def row_lines(rows: Sequence[ReportRow], columns: int) -> Iterator[str]:
 
 def finding_lines(finding: ShownFinding, columns: int, brief_steps: int | None = None) -> Iterator[str]:
     """Yield a finding with its story. With `brief_steps`, the story has about that many steps, and fewer details."""
-    main, is_brief = finding.main, brief_steps is not None
-    yield from wrapped(main.title, f"{finding.number}. ", columns=columns)
-    yield from wrapped(main.reason, INDENT, columns=columns)
     variants = [ReportRow(f"also {name}", variant.summary) for name, variant in finding.variants]
-    if is_brief and len(variants) > BRIEF_VARIANTS:
+    if brief_steps is not None and len(variants) > BRIEF_VARIANTS:
         variants[BRIEF_VARIANTS - 1 :] = [ReportRow("also", f"{len(variants) - BRIEF_VARIANTS + 1} more variants")]
-    yield from row_lines([*main.rows, *variants], columns)
-    if main.narration:
-        yield from story_lines(main.narration, brief_steps or FULL_STEPS, columns, is_brief)
-    if main.traceback:  # unwrapped, so that a terminal can open the files
+    return story_block(str(finding.number), finding.main, variants, columns, brief_steps)
+
+
+def story_block(
+    name: str, shown: ShownReproduction, variants: Sequence[ReportRow], columns: int, brief_steps: int | None = None
+) -> Iterator[str]:
+    is_brief = brief_steps is not None
+    yield from wrapped(shown.title, f"{name}. ", columns=columns)
+    yield from wrapped(shown.reason, INDENT, columns=columns)
+    yield from row_lines([*shown.rows, *variants], columns)
+    if shown.narration:
+        yield from story_lines(shown.narration, brief_steps or FULL_STEPS, columns, is_brief)
+    if shown.traceback:  # unwrapped, so that a terminal can open the files
         yield f"{INDENT}Traceback (most recent call last):"
-        yield from (f"{INDENT}  {line}" for line in main.traceback[-BRIEF_TRACEBACK_LINES if is_brief else 0 :])
-    elif main.narration and finding.kind in VIOLATIONS:
-        yield from (f"  {line}" for line in server_lines(main.narration, columns=columns - 2))
-    if main.command:  # on one line, to be copied
-        yield f"{INDENT}To repeat it: {main.command}"
+        yield from (f"{INDENT}  {line}" for line in shown.traceback[-BRIEF_TRACEBACK_LINES if is_brief else 0 :])
+    elif shown.narration and shown.found.symptom.kind in VIOLATIONS:
+        yield from (f"  {line}" for line in server_lines(shown.narration, columns=columns - 2))
+    if shown.command:  # on one line, to be copied
+        yield f"{INDENT}To repeat it: {shown.command}"
 
 
 def next_steps(report: FindingsReport, directory: Path | None) -> Iterator[str]:

@@ -5,7 +5,7 @@ validator, which knows the whole logs, goes through the trace, and only the last
 """
 
 from collections import defaultdict, deque
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -62,9 +62,13 @@ class ValidatedStep(NamedTuple):
 
 
 class MessageMatcher:
-    """Adds the messages of a trace to a narration, and finds the sending of each one that arrives."""
+    """Adds the messages of a trace to a narration, and finds the sending of each one that arrives.
 
-    def __init__(self, narration: Narration) -> None:
+    With `has_ids`, each message has an id of its own, so equal messages can be told apart.
+    """
+
+    def __init__(self, narration: Narration, has_ids: bool = False) -> None:
+        self._key: Callable[[RecordedMessage], Hashable] = (lambda message: message) if has_ids else content_of
         self._narration = narration
         # Positions in `narration.messages`, by the content of the message
         self._newest: dict[Hashable, int] = {}
@@ -81,13 +85,13 @@ class MessageMatcher:
         lanes = self._narration.lanes
         messages = self._narration.messages
         if sender in lanes and message.to in lanes:
-            self._newest[content_of(message)] = len(messages)
-            self._in_flight[content_of(message)].append(len(messages))
+            self._newest[self._key(message)] = len(messages)
+            self._in_flight[self._key(message)].append(len(messages))
             messages.append(ShownMessage(lanes.index(sender), lanes.index(message.to), step, message.term, text))
 
     def receive(self, message: RecordedMessage) -> int | None:
         """Return the position of the oldest equal message in flight; of a duplicate, that of the newest."""
-        content = content_of(message)
+        content = self._key(message)
         if content not in self._newest:  # it was sent before the first step that is kept
             self.send(message, step=0)
         waiting = self._in_flight[content]

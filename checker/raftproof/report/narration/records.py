@@ -139,6 +139,7 @@ class Narration(Struct):
         skipped: The number of earlier steps that are left out.
         properties: The description of each property that was checked in every step, by its name.
         violated: A property that the whole behaviour violates, and no single step.
+        stay_down: The servers that take no part in the recovery at the end, even if no step crashes them.
     """
 
     title: str
@@ -154,6 +155,7 @@ class Narration(Struct):
     properties: dict[str, str] = field(default_factory=dict)
     violated: str = ""
     stuck_run: list[str] = field(default_factory=list)
+    stay_down: list[str] = field(default_factory=list)
 
     @property
     def has_variables(self) -> bool:

@@ -49,7 +49,7 @@ class ScheduleNarrator:
         saved = self._saved
         skipped = max(0, len(saved.steps) - MAX_STEPS)
         narration = Narration("", list(saved.servers), [], footer=footer, skipped=skipped)
-        matcher = MessageMatcher(narration)
+        matcher = MessageMatcher(narration, has_ids=True)
         for number, (step, reported, log) in enumerate(self._story(matcher), 1):
             if number == skipped + 1:
                 narration.start = list(map(self._state_of, saved.servers))
@@ -92,7 +92,7 @@ class ScheduleNarrator:
             told.changes = list(filter(None, [describe_result(reported, self._latest[server][0])]))
             self._latest[server] = reported.state, log
             add_sentence(told, before, reported, applies_later=True)
-            told.text += client_results(reported)
+            told.text += self._addressees(reported) + client_results(reported)
         elif message := self._sent.get(step.message_id):
             told.text = f"gets {message_text(message)} from {server_phrase(message.sender)}"
         told.text += step.remark
@@ -102,6 +102,14 @@ class ScheduleNarrator:
         told.state = self._state_of(server)  # a picture has room only for the end of a log
         told.notes = [Note("", title, text) for title, text in step.marks]
         return told
+
+    def _addressees(self, step: TraceStep) -> str:
+        """Name the servers that get a heartbeat, if some member does not."""
+        addressees = sorted({message.to for message in step.sends})
+        members = step.state.configuration.voters if step.state.configuration else self._saved.schedule.setup.members
+        if step.event != "heartbeat" or not addressees or {*members} <= {step.server, *addressees}:
+            return ""
+        return f", and sends only to {listed([server_phrase(server) for server in addressees])}"
 
 
 def client_results(step: TraceStep) -> str:
@@ -130,5 +138,6 @@ def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
         step.repeats = number >= loop_start
     narration.title = f"The cluster stalls: {saved.rule} is violated"
     narration.violated = saved.rule
+    narration.stay_down = list(saved.down or ())
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
     narration.explanation = f"{ending}: {saved.reason}."

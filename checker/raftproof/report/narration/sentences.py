@@ -68,22 +68,30 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
         if has_led and isinstance(step.message, trace.AppendEntriesResponse) and step.message.success:
             told.text = f"commits {entries} after an acknowledgement from {server_phrase(step.message.sender)}"
         else:
-            # A step that reports its state machine may show that it lags.
-            is_applied = step.applied is not None or not applies_later
-            effect = f"{'applies' if is_applied and not commits else 'commits'} {entries}"
+            effect = f"commits {entries}" if commits or applies_later else f"applies {entries}"
+            if applies_later and not commits and step.applied and step.applied.entries:
+                effect = applied_text(step.applied)
             told.text = f"{told.text} and {effect}" if told.text else effect
-    if step.message and before.role != "follower" and after.role == "follower":
-        told.text += " and steps down"
-    if step.failed_call and is_elected:
-        told.text += f" when {failed_call_text(step)}"
-    elif step.timer and not step.failed_call:
-        told.text += f" (timer: {step.timer})"
+    told.text += ending_text(before, step, is_elected)
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
+
+
+def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> str:
+    """Return the end of a sentence: a new term or role that it has not named, and the timer or the failed call."""
+    is_of_loop = bool(step.timer or step.failed_call)
+    text = ""
+    if is_of_loop and step.state.role == "follower" and step.state.term != before.term:
+        text += f", and enters term {step.state.term}"
+    if (step.message or is_of_loop) and before.role != "follower" and step.state.role == "follower":
+        text += " and steps down"
+    if step.failed_call and is_elected:
+        return f"{text} when {failed_call_text(step)}"
+    return f"{text} (timer: {step.timer})" if step.timer and (step.event == "timeout" or not step.failed_call) else text
 
 
 def unprompted_text(step: trace.TraceStep, applies_later: bool) -> str:
     """Describe a step without a message, unless its input says more than its effect."""
-    if step.failed_call:
+    if step.failed_call and step.event != "timeout":
         return f"sees that {failed_call_text(step)}"
     is_timer = step.event in ("timeout", "other")
     if is_timer and any(isinstance(sent, trace.PreVote) for sent in step.sends):
@@ -94,8 +102,12 @@ def unprompted_text(step: trace.TraceStep, applies_later: bool) -> str:
         otherwise = f"asks for votes as a {step.state.role}" if asks else "times out, but starts no election"
         return effects.get(step.state.role, otherwise)
     if applies_later and is_timer and step.applied and step.applied.entries:
-        return f"applies {entries_text(step.applied.keep + 1, step.applied.keep + len(step.applied.entries))}"
+        return applied_text(step.applied)
     return ""
+
+
+def applied_text(applied: trace.LogChange) -> str:
+    return f"applies {entries_text(applied.keep + 1, applied.keep + len(applied.entries))}"
 
 
 def failed_call_text(step: trace.TraceStep) -> str:
@@ -117,7 +129,9 @@ def received_text(
             return f"grants {sender} a pre-vote for term {message.term}"
         case _ if message.term < before.term:
             return f"gets {received}, sent in the old term {message.term}"
-        case trace.RequestVote() | trace.PreVote(), _:
+        case trace.PreVote(), _:
+            return f"does not grant {sender} a pre-vote for term {message.term}"
+        case trace.RequestVote(), _:
             has_voted = after.vote not in ("", message.sender) and after.term == message.term
             reason = f": it has already voted for {server_phrase(after.vote)}" if has_voted else ""
             return f"does not vote for {sender} in term {message.term}{reason}"

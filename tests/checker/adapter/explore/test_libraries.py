@@ -1,5 +1,8 @@
 """Libraries with other habits than our own Raft. Each of these once got a wrong verdict."""
 
+import asyncio
+import time
+from collections.abc import Mapping
 from dataclasses import replace as with_fields
 from functools import partial
 from typing import Any
@@ -9,10 +12,12 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.adapter import judge_adapter
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.kit import Cluster, Host
+from raftproof.kit.stepped_loop import SteppedLoop
 from raftproof.model import Network
 from raftproof.raft import Bounds
 from raftproof.report.findings.adapters import adapter_report
@@ -194,3 +199,29 @@ def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
 def test_an_exploration_names_the_guard_of_a_deviation() -> None:
     judgement = judged(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
     assert "Raft forbids this (lead-without-a-quorum)" in report_text(adapter_report(judgement))
+
+
+class WaitsInAFuture(ReferenceServer):
+    def start(self) -> None:
+        super().start()
+        self.waiting = asyncio.Future(loop=SteppedLoop(0))
+
+
+def test_a_state_that_cannot_be_hashed_is_one_clear_error() -> None:
+    (error,) = judged(adapter_of(WaitsInAFuture)).adapter_errors
+    assert error.endswith('the Future in WaitsInAFuture.waiting: it holds suspended code, so remove "run" from can')
+
+
+@pytest.mark.parametrize("requests", [30, 1_300, 1_500, 1_800])
+def test_the_time_limit_ends_an_exploration_at_the_next_request(requests: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each request takes a second. The limits fall into the self-check, the search, its audit, and the recoveries."""
+    asked = []
+
+    def ask_slowly(request: Mapping[str, Any], ask: Ask) -> Any:
+        asked.append(request)
+        return ask(request)
+
+    monkeypatch.setattr(time, "time", lambda: float(len(asked)))
+    judgement = judge_adapter(Changed(ask_slowly), explore=Bounds(servers=2, terms=1, writes=0), max_seconds=requests)
+    assert (judgement.verdict, judgement.inconclusive_reason) == ("inconclusive", "the time limit was reached")
+    assert len(asked) <= requests + 100  # a run that has begun is finished
