@@ -11,7 +11,7 @@ from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
-from raftproof.adapter.schedules import duplicates, figure_8, membership, pending_writes
+from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.tapes.generator import TapeGenerator
@@ -40,7 +40,8 @@ SCRIPTS: Mapping[str, Script] = {
     "forgotten-term": Script(3, pending_writes.forgotten_term, ("pending_writes",)),
     "sole-voter": Script(1, pending_writes.sole_voter, ("pending_writes", "change", "learners"), spares=1),
     "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
-    "repeated-responses": Script(len(duplicates.SERVERS), duplicates.repeated_responses, repeats_messages=True),
+    "repeated-responses": Script(len(responses.SERVERS), responses.repeated_responses, repeats_messages=True),
+    "late-votes": Script(len(responses.SERVERS), responses.late_votes),
 }
 
 EFFORT_FOR_ALL_PROBES = 0.4

@@ -1,4 +1,4 @@
-"""A library that counts a repeated response twice is rejected, but only if its network may repeat messages."""
+"""A library that counts a late response is rejected. So is one that counts a repeated one, if its network has any."""
 
 from functools import partial
 from typing import Any
@@ -8,10 +8,10 @@ import pytest
 from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.adapter.schedules.duplicates import SERVERS, repeated_responses
+from raftproof.adapter.schedules.responses import SERVERS, late_votes, repeated_responses
 from raftproof.kit import Cluster, Host
 from raftproof.oracle.errors import InconclusiveError
-from tests.checker.adapter.adapters import by_scripts, responding
+from tests.checker.adapter.adapters import by_scripts, mutant, responding
 from tests.support.marks import thorough_except
 
 
@@ -50,3 +50,9 @@ def test_the_reference_counts_servers() -> None:
 def test_the_script_is_inconclusive_without_a_leader() -> None:
     with pytest.raises(InconclusiveError, match="server 3 is not elected"):
         repeated_responses(ScriptedCluster(responding("timeout", {"steps": []}), SERVERS))
+
+
+def test_a_vote_of_an_earlier_term_gives_two_leaders() -> None:
+    cluster = ScriptedCluster(mutant("count-old-votes"), SERVERS)
+    late_votes(cluster)
+    assert [cluster.leaders()[server] for server in "13"] == [3, 3]
