@@ -21,7 +21,7 @@ from raftproof.adapter.suite.parts import ExplorationPart, ProbePart, ScriptPart
 from raftproof.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
 from raftproof.adapter.tapes.corpus import SavedCorpus
-from raftproof.findings.judgement import SkippedPart, SuiteJudgement
+from raftproof.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
@@ -395,7 +395,7 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
 def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     plan = suite.plan
     if suite.early_end:
-        yield SkippedPart("the rest of the suite", suite.early_end)
+        yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
     if plan.single is not None:
         yield SkippedPart(
             "the default suite (scripted scenarios, random runs, and further explorations)",

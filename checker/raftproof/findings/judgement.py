@@ -17,6 +17,9 @@ FINDING_NOUNS: Mapping[FaultClass, str] = {
     "deviation": "deviation",
 }
 
+REST_OF_THE_SUITE = "the rest of the suite"
+"""The name of the part that is skipped if a suite ends early."""
+
 
 class SkippedPart(NamedTuple):
     """Something that a judge did not test. `detail` usually gives the reason."""

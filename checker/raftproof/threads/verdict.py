@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import get_args
 
-from raftproof.findings.judgement import SkippedPart, SuiteJudgement
+from raftproof.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.findings.merging import Finding, merge_findings
 from raftproof.findings.symptoms import FaultClass, Symptom
 from raftproof.threads.monitor import BEHIND, NO_COMMIT
@@ -97,7 +97,7 @@ def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproducti
 def doubts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
     """Yield the reasons why a clean run is inconclusive."""
     if suite.early_end:
-        yield SkippedPart("the rest of the suite", suite.early_end)
+        yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
     for symptom, found in suite.reproductions.items():
         if not found:
             yield SkippedPart(f"{symptom.rule} was violated, but {NOT_REPEATED}")

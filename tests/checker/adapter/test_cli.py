@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -44,9 +45,9 @@ def test_a_finding_is_saved_and_replayed(tmp_path: Path, capsys: Capture) -> Non
     assert "<failure" in (tmp_path / "junit.xml").read_text(encoding="utf-8")
     assert main(shlex.split(out.partition("To repeat finding 1: raftproof")[2].splitlines()[0])) == 1
     again = capsys.readouterr().out
-    schedule = [line for line in out.splitlines() if " -> " in line]
-    assert schedule
-    assert schedule == [line for line in again.splitlines() if " -> " in line]
+    steps = re.compile(r"^ +\d+\. server .*", re.MULTILINE)
+    assert steps.findall(out)
+    assert steps.findall(out) == steps.findall(again)
 
 
 @pytest.mark.thorough
@@ -66,7 +67,7 @@ def test_ctrl_c_keeps_the_findings(workers: str, stop: signal.Signals, tmp_path:
         os.killpg(process.pid, stop)  # as a terminal does, or a CI job at its limit
         out, err = process.communicate()
     assert (process.returncode, out[:6]) == (1, "REJECT")
-    assert "Not covered:\n  - the rest of the suite (interrupted)" in out
+    assert "The suite has ended early (interrupted)" in out
     assert "Traceback" not in err
     assert (tmp_path / "report.html").is_file()
     (file,) = tmp_path.glob("finding-1-*.json")

@@ -27,7 +27,7 @@ FIGURE_8 = {
     "little_raft": ("inconclusive", "does not support crash"),
     "noraft": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "pysyncobj": ("inconclusive", NO_OP_TRAVELS_ALONG),
-    "raftos": ("deviates", "keep-vote-in-a-newer-term"),
+    "raftos": ("reject", "One Vote per Term"),
 }
 """The verdict and a part of its reason, as in docs/findings/README.md. The other libraries are accepted."""
 

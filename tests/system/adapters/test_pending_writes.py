@@ -5,6 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from raftproof.adapter import ScriptedCluster, judge_adapter, scripted
+from raftproof.report.findings.adapters import adapter_report
 from tests.checker.adapter.adapters import discover_rejection
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import KNOWN_NEGLECTS
@@ -90,11 +91,11 @@ def test_raft_rs_panics_at_an_election_timeout_while_it_writes_a_snapshot(is_pen
 def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, ...]) -> None:
     command = adapter(library, *options)
     # The effort limits only the probes, which this test does not need.
-    [finding] = judge_adapter(
-        command, only=["scripts"], effort=0.001, allow=KNOWN_NEGLECTS[library], workers=1
-    ).findings
+    judgement = judge_adapter(command, only=["scripts"], effort=0.001, allow=KNOWN_NEGLECTS[library], workers=1)
+    [finding] = (finding for finding in judgement.findings if finding.rule != "campaign-before-the-write")
     assert finding.rule == "Log Matching"
     assert "lead-before-the-write" in finding.main.guards
+    assert "does not vote" not in str(adapter_report(judgement).findings[0].main.sentences)
 
 
 @pytest.mark.thorough

@@ -106,6 +106,7 @@ class CauseSearch:
         for server in sorted(common):
             yield self._forgotten_votes(server, term)
         if not common:
+            yield from self.of_incomplete_leader()  # it may lack a committed configuration
             yield self._of_members(elections)
 
     def of_one_vote(self) -> Iterator[Causes]:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from raftproof.findings.judgement import REST_OF_THE_SUITE
 from raftproof.findings.symptoms import VIOLATIONS
 from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
 from raftproof.report.findings.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
@@ -73,6 +74,9 @@ def rejection_lines(report: FindingsReport) -> Iterator[str]:
     """What was not tested matters little once the library is rejected. But a faulty adapter might be the reason."""
     if report.self_check and report.self_check[1]:
         yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")
+    for name, reason in report.judgement.skipped:
+        if name == REST_OF_THE_SUITE:
+            yield from hanging_lines(f"The suite has ended early ({reason}), so there may be more findings.")
     has_more = len(report.findings) > 1 or any(finding.variants for finding in report.findings)
     yield "For all stories, and for what was tested, add --verbose." if has_more else VERBOSE_HINT
 

@@ -125,6 +125,8 @@ def received_text(
     match message, answer:
         case trace.RequestVote(), trace.RequestVoteResponse(granted=True):
             return f"votes for {sender} in term {message.term}"
+        case trace.RequestVote(), None if (after.term, after.vote) == (message.term, message.sender):
+            return f"votes for {sender} in term {message.term}, but does not answer yet"
         case trace.PreVote(), trace.PreVoteResponse(granted=True):
             return f"grants {sender} a pre-vote for term {message.term}"
         case _ if message.term < before.term:

@@ -34,10 +34,10 @@ def test_a_violation_names_its_guard_and_is_replayed(tmp_path: Path, capsys: pyt
     assert main(["judge", "adapter", buggy, *TINY, "--save", str(tmp_path)]) == 1
     out = capsys.readouterr().out
     assert out.startswith("REJECT")
-    assert "deviates: lead-without-a-quorum" in out
+    assert "Raft forbids this (lead-without-a-quorum)" in out
     assert (tmp_path / "report.html").is_file()
     assert main(shlex.split(out.partition("To repeat finding 1: raftproof")[2].splitlines()[0])) == 1
-    assert "deviates: lead-without-a-quorum" in capsys.readouterr().out
+    assert "Raft forbids this (lead-without-a-quorum)" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(

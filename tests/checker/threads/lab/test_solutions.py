@@ -109,10 +109,10 @@ def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capt
     assert main(["judge", "lab", str(folder), "--runs", "100", "--save", str(found), "--json", str(document)]) == 1
     text = capsys.readouterr().out
     words = " ".join(text.split())
-    place = r"in event \d+, in the code leading up to raft\.go:\d+ \(sendEntries\)"
+    place = r"in step \d+, in the code leading up to raft\.go:\d+ \(sendEntries\)"
     assert re.search(rf"cause commit-of-old-terms: [^.]*\. This happens {place}", words)
     assert "inject the same kinds of faults" in words
-    assert "Raft forbids this: commit-of-old-terms" in (found / "report.html").read_text()
+    assert "Raft forbids this (commit-of-old-terms)" in (found / "report.html").read_text()
     reproduction = json.loads(document.read_text())["details"]["findings"][0]["reproductions"][0]
     assert (reproduction["rule"], reproduction["course_faults_suffice"]) == ("State Machine Safety", True)
     assert files_in(folder.parent) == before
