@@ -244,9 +244,18 @@ class AdapterSuite:
         while self.early_end in ("", FAIL_FAST):
             first = len(self.results)
             self._run_round(tasks, [(part, requests) for part in self._shrinking()])
-            found = (fault for result in self.results[first:] for fault in result.faults.values())
-            if not any(is_unexplained(fault, self._patterns) for fault in found):
+            found = [fault for result in self.results[first:] for fault in result.faults.values()]
+            # Of two bugs with one signature, only one was shrunk, and no further round may follow.
+            found += (fault for _, fault in self._waiting_faults() if fault.symptom.kind == "safety")
+            if len(self.results) == first or not any(is_unexplained(fault, self._patterns) for fault in found):
                 return
+
+    def _waiting_faults(self) -> Iterator[tuple[Hashable, Reproduction]]:
+        """Yield the runs that may still be shrunk, with their signatures."""
+        for result in self.results:
+            for signature, found in result.faults.items():
+                if signature not in result.chosen and self._shrunk[signature] < MAX_SHRUNK_ALIKE:
+                    yield signature, found
 
     # The plan
 
@@ -289,12 +298,7 @@ class AdapterSuite:
     def _shrinking(self) -> Iterator[ShrinkingPart]:
         """Choose the runs to shrink: the shortest for each new symptom, then those that no known bug explains."""
         patterns = self._patterns
-        faults = [
-            (signature, found, not is_unexplained(found, patterns))
-            for result in self.results
-            for signature, found in result.faults.items()
-            if signature not in result.chosen and self._shrunk[signature] < MAX_SHRUNK_ALIKE
-        ]
+        faults = [(key, found, not is_unexplained(found, patterns)) for key, found in self._waiting_faults()]
         faults.sort(key=lambda fault: fault[1].length)
         if self.early_end:
             faults = [fault for fault in faults if fault[1].symptom.kind in VIOLATIONS][:1]
