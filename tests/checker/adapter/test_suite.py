@@ -15,6 +15,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.suite.parts import SCRIPTS
 from raftproof.oracle.errors import NoResponseError
 from raftproof.pytest_plugin import Judge
 from tests.checker.adapter.adapters import (
@@ -100,7 +101,8 @@ def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
 
 def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reference_adapter, "BATCH", 64)
-    judgement = by_scripts(Changed(plain), 5, network="unordered")  # only Figure 8 suits this network
+    monkeypatch.delitem(SCRIPTS, "late-votes")
+    judgement = by_scripts(Changed(plain), 5, network="unordered")  # now only Figure 8 suits this network
     assert judgement.verdict == "inconclusive"
     assert any("script figure-8: server 2 acknowledges no old entry" in line for line in judgement.left_out)
 

@@ -24,6 +24,7 @@ from raftproof.threads.reproductions import detailed_run, read_saved_run, reprod
 from raftproof.threads.verdict import ThreadsJudgement
 from tests.checker.threads.lab.bugs import BUGS, lab_with
 from tests.conftest import ROOT
+from tests.structure.test_examples import compare_themes
 from tests.support.toolchains import supported_go
 
 SCHEDULE = ROOT / "tests/data/go/figure-8.json"
@@ -41,8 +42,10 @@ def report_of(events: list[RunEvent]) -> FindingsReport:
     return threads_report(judgement, ["raftproof", "judge", "lab", "raft"], is_lab=True)
 
 
-def test_the_tutorial_shows_this_finding() -> None:
-    text = report_text(report_of(recorded_events()), is_brief=True)
+def test_the_tutorial_shows_this_finding(request: pytest.FixtureRequest) -> None:
+    report = report_of(recorded_events())
+    compare_themes("lab", report.findings[0].main.narration, request.config.getoption("--rewrite"))
+    text = report_text(report, is_brief=True)
     tutorial = (ROOT / "docs/tutorials/lab.md").read_text()
     assert text[text.index("  Only the RPCs") : text.index("  At the end")] in tutorial
     assert " ".join(text[text.index("   rule") : text.index("  Only the RPCs")].split()) in " ".join(tutorial.split())
