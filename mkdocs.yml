@@ -78,6 +78,7 @@ nav:
       - Test servers under faults: guides/torture.md
   - Reference:
       - Commands: reference/commands.md
+      - Further options: reference/options.md
       - What check checks: reference/suite.md
       - Glossary: reference/glossary.md
       - Python API: reference/python.md
@@ -105,6 +106,7 @@ nav:
       - The scheduler of judge adapter: design/scheduler.md
       - How a kit owns time and calls: design/event-loops.md
       - Claims: design/claims.md
+      - What you must trust: design/trust.md
       - Dependencies: design/dependencies.md
   - Findings:
       - Results: findings/README.md

@@ -40,7 +40,7 @@ COLUMNS = ["model", "mode", "workers", "states", "transitions", "seconds", "stat
 
 @dataclass(frozen=True)
 class Way:
-    """A way to explore. Without symmetry, all engines but subsumption visit the same states.
+    """A way to explore. Without symmetry, all engines but abstraction visit the same states.
 
     With `max_states`, the exploration is cut off there, for the sake of its transitions per second. (Its states per
     second mean little: many of its states were found, but not looked at.)
@@ -53,11 +53,11 @@ class Way:
 
 
 REFERENCE = Way("reference")
-SUBSUMPTION = Way("subsumption", symmetry=True)
+ABSTRACTION = Way("abstraction", symmetry=True)
 CUT_OFF = Way("reference", max_states=500_000)
 ONE = Way("bfs", workers=1)
 TWO = Way("bfs", workers=2)
-ALL = (REFERENCE, ONE, TWO, SUBSUMPTION)
+ALL = (REFERENCE, ONE, TWO, ABSTRACTION)
 
 
 @dataclass(frozen=True)
@@ -80,12 +80,12 @@ MODELS = [
     core("3 servers, 1 term, 1 write", Bounds(servers=3, terms=1, writes=1)),
     core("2 servers, 3 terms, 1 write", Bounds(servers=2, terms=3, writes=1)),
     core("3 servers, 2 terms", Bounds(servers=3, terms=2, writes=0), is_long=True),
-    core("3 servers, 2 terms, 1 crash", Bounds(servers=3, terms=2, writes=0, crashes=1), (ONE, TWO, SUBSUMPTION), True),
-    core("3 servers, 2 terms, 1 write", Bounds(servers=3, terms=2, writes=1), (SUBSUMPTION,)),
+    core("3 servers, 2 terms, 1 crash", Bounds(servers=3, terms=2, writes=0, crashes=1), (ONE, TWO, ABSTRACTION), True),
+    core("3 servers, 2 terms, 1 write", Bounds(servers=3, terms=2, writes=1), (ABSTRACTION,)),
     core(
-        "3 servers, 2 terms, 2 writes, 1 crash", Bounds(servers=3, terms=2, writes=2, crashes=1), (SUBSUMPTION,), True
+        "3 servers, 2 terms, 2 writes, 1 crash", Bounds(servers=3, terms=2, writes=2, crashes=1), (ABSTRACTION,), True
     ),
-    core("5 servers, 1 term, 1 write", Bounds(servers=5, terms=1, writes=1), (SUBSUMPTION,)),
+    core("5 servers, 1 term, 1 write", Bounds(servers=5, terms=1, writes=1), (ABSTRACTION,)),
     Model("MonoRaft: 3 servers, 2 terms, log of 2", lambda: (monoraft(3, 2, 2), []), (REFERENCE, ONE, TWO), True),
     Model(
         "MonoRaft: 3 servers, 2 terms, log of 2, restarts",
@@ -131,7 +131,6 @@ def measure(number: int, way: Way) -> Measurement:
 def rows(quick: bool) -> Iterator[list[str]]:
     """Measure everything; yield the rows of the table."""
     measure(0, ONE)  # compiles
-    measure(0, SUBSUMPTION)
     for number, model in enumerate(MODELS):
         reference: Measurement | None = None
         for way in () if quick and model.is_long else model.ways:
@@ -150,7 +149,7 @@ def cells(measurement: Measurement, reference: Measurement | None, way: Way) -> 
     ratio = ""
     if reference:
         rates = transitions / seconds / (reference.transitions / reference.seconds)
-        ratio = f"{reference.seconds / seconds if way.mode == 'subsumption' else rates:.1f}"
+        ratio = f"{reference.seconds / seconds if way.mode == 'abstraction' else rates:.1f}"
     return [
         f"{states:,}",
         f"{transitions:,}",

@@ -32,15 +32,14 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from raftimpl.core import flow, members, raft, types
-from raftproof import Result, check
+from raftproof import Result
 from raftproof.budget import available_cores
 from raftproof.prove.code import theorems
-from raftproof.raft import Bounds, raft_system
-from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.process import RaftProcess
 from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
-from raftspec.properties import AVAILABILITY, LIVENESS, MESSAGES_KEEP_THEIR_LIMITS, RECOVERY
+from raftspec.properties import LIVENESS, MESSAGES_KEEP_THEIR_LIMITS, RECOVERY
 
 SURVIVORS = Path(__file__).with_name("mutation_survivors.toml")
 
@@ -123,7 +122,7 @@ def check_part(part: Exploration, without: Collection[str] = ()) -> Result:
     """
     names = tuple(name for name in part.properties if name not in without)
     problem = RaftCheck(part.restricted().bounds, None, names, "abstraction", True, code_of(None), tour=part.tour)
-    result = problem.explore((), workers=1, measure_coverage=None)
+    result = problem.search((), workers=1, measure_coverage=None)
     gc.collect(0)
     return result
 
@@ -204,7 +203,7 @@ class Finding(NamedTuple):
 def not_proved(mutation: Mutation) -> list[str]:
     """Return the properties of which the proof says nothing: progress, and the limit of bytes in a message."""
     limits = [MESSAGES_KEEP_THEIR_LIMITS] if mutation.function == "count_within" else []
-    return [each.name for each in (LIVENESS, AVAILABILITY, RECOVERY, *limits)]
+    return [each.name for each in (LIVENESS, RECOVERY, *limits)]
 
 
 def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()) -> Finding:
@@ -255,7 +254,6 @@ def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
 def run(waiting: list[Mutation], options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Yield a row for each mutant. Each gets a copy of this process."""
     gc.disable()
-    check(raft_system(Bounds(writes=0)), [], mode="subsumption", workers=1)  # loads the machine code for all workers
     for part in SUITE:
         record_calls(part)
     gc.freeze()

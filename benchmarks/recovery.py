@@ -15,7 +15,7 @@ from tests.support.lasting_faults import TOPOLOGIES, observe
 
 from raftimpl.core.raft import Raft
 from raftproof.cli.fault_tolerance.scenario import parse_scenario
-from raftproof.raft.recovery.forecast import FaultScenario, Forecaster
+from raftproof.raft.liveness.forecast import FaultScenario, Forecaster
 
 SCENARIOS = TOPOLOGIES | {
     "`--down 0`": parse_scenario(down="0"),

@@ -18,10 +18,10 @@ The names exported here are the public API. Each name is imported on first use, 
 every run for its plugin, and a server must not load numpy or Z3.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
+from raftproof.imports import lazy_exports
 from raftproof.verdict import Conclusion, Verdict
 from raftproof.version import __version__
 
@@ -178,14 +178,7 @@ _PACKAGES = (
 )
 """Where to look for a public name; the packages that are slow to import come last."""
 
-
-def __getattr__(name: str) -> Any:
-    if name in __all__:
-        for package in _PACKAGES:
-            module = import_module(f"raftproof.{package}")
-            if hasattr(module, name):
-                return getattr(module, name)
-    raise AttributeError(f"module 'raftproof' has no attribute {name!r}")
+__getattr__ = lazy_exports(__name__, __all__, _PACKAGES)
 
 
 def __dir__() -> list[str]:

@@ -64,8 +64,8 @@ def used_memory() -> int:
 class SearchProgress:
     """A progress report from a running search.
 
-    If `check` runs in "subsumption" mode, the search may restart several times. Each restart increments `round` and
-    resets the counts.
+    To decide liveness or deadlock, `check` may go through the states a second time. That increments `round` and resets
+    the counts.
     """
 
     states: int

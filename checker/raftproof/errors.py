@@ -53,10 +53,10 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
         advice: The text if no name is similar. By default, it lists all names; for a long list, say where it is.
 
     Examples:
-        >>> print(unknown_name("mode", "subsumtion", ["subsumption", "bfs"]))
-        unknown mode 'subsumtion': did you mean 'subsumption'?
-        >>> print(unknown_name("mode", "quick", ["subsumption", "bfs"]))
-        unknown mode 'quick': expected one of subsumption, bfs
+        >>> print(unknown_name("mode", "abstracton", ["abstraction", "bfs"]))
+        unknown mode 'abstracton': did you mean 'abstraction'?
+        >>> print(unknown_name("mode", "quick", ["abstraction", "bfs"]))
+        unknown mode 'quick': expected one of abstraction, bfs
     """
     by_lower_case = {each.lower(): each for each in known}
     wanted = str(name).lower()

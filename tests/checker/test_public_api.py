@@ -40,5 +40,5 @@ def test_the_fixture_accepts_correct_go_programs(judge: Judge) -> None:
 
 
 def test_check_has_no_internal_parameters() -> None:
-    internal = {"tour", "fingerprints", "measure_coverage", "relaxed", "falls_back"}
+    internal = {"tour", "fingerprints", "measure_coverage", "first_attempt", "falls_back"}
     assert internal.isdisjoint(inspect.signature(raftproof.check).parameters)

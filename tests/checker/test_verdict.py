@@ -50,9 +50,9 @@ from raftproof.prove.safety.induction import SafetyProof
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.fault_tolerance import FailureTable
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.liveness.faults import LastingFault
+from raftproof.raft.liveness.forecast import FaultScenario
 from raftproof.raft.mutant_checks import MutantsResult
-from raftproof.raft.recovery.faults import LastingFault
-from raftproof.raft.recovery.forecast import FaultScenario
 from raftproof.report import result_document
 from raftproof.threads.lab import CourseJudgement
 from raftproof.threads.verdict import ThreadsJudgement

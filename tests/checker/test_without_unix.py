@@ -42,7 +42,7 @@ from raftproof.engine.jit.cache import locked
 from raftproof.engine.jit.kernel import interpreting
 from raftproof.files import read_file
 
-for mode in ("subsumption", "bfs", "reference"):
+for mode in ("abstraction", "bfs", "reference"):
     with interpreting():  # the cache is empty
         result = raftproof.check(two_phase_commit(2), PROPERTIES, mode=mode, workers=1)
     print(raftproof.describe(result).split()[0])

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 from raftproof.adapter.self_check import QUESTIONS
+from raftproof.cli import catalogue
+from raftproof.cli.main import parser_of
 from raftproof.prove.code.theorems import THEOREMS as CODE_THEOREMS
 from raftproof.prove.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
 from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
@@ -46,6 +48,32 @@ def test_every_reference_of_a_claim_exists(row: list[str]) -> None:
 def test_every_checked_property_has_a_claim() -> None:
     listed = {name.strip() for _, _, checked, _, _ in ROWS for name in checked.split(",")}
     assert {checked.name for checked in SAFETY} - listed == set()
+
+
+TRUST = (ROOT / "docs/design/trust.md").read_text(encoding="utf-8")
+TRUSTED = [line.split(" | ")[1:] for line in TRUST.splitlines() if line.startswith("| ") and "`" in line]
+
+
+def test_the_trusted_files_and_their_tests_exist_and_have_the_stated_sizes() -> None:
+    assert len(TRUSTED) > 20
+    for files, size, tested in TRUSTED:
+        names = re.findall(r"`(.+?)`", files)
+        paths = [ROOT / ("spec" if name.startswith("raftspec") else "checker/raftproof") / name for name in names]
+        modules = [module for path in paths for module in (path.glob("*.py") if path.is_dir() else [path])]
+        lines = sum(len(module.read_text(encoding="utf-8").splitlines()) for module in modules)
+        assert int(size.replace(",", "")) == pytest.approx(lines, rel=0.1, abs=100), files
+        tests = re.findall(r"`(tests/.+?)`", tested)
+        assert tests
+        assert [test for test in tests if not (ROOT / test).is_file()] == []
+
+
+@pytest.mark.thorough  # it imports every command
+def test_every_option_is_documented() -> None:
+    text = " ".join(path.read_text(encoding="utf-8") for path in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))
+    documented = set(re.findall(r"--[a-z-]+", text))
+    parameters = [each for command in catalogue.COMMANDS.values() for each in parser_of(command).params]
+    options = {name for each in parameters if not getattr(each, "hidden", False) for name in each.opts}
+    assert {name for name in options if name.startswith("--")} - documented == set()
 
 
 def resolves(dotted: str) -> bool:

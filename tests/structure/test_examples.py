@@ -80,6 +80,11 @@ def test_examples_print_the_shown_output(
 ) -> None:
     for directory in ("tests", "examples"):
         (tmp_path / directory).symlink_to(ROOT / directory)
+    if path.stem == "README" or path.parent.name == "tutorials":  # a newcomer must not wait for a compiler
+        (tmp_path / "no_compiler").mkdir()
+        (tmp_path / "no_compiler/numba.py").write_text("raise SystemExit('this example imports numba')")
+        monkeypatch.setenv("PYTHONPATH", str(tmp_path / "no_compiler"), prepend=os.pathsep)
+        monkeypatch.setenv("RAFTPROOF_CACHE", str(tmp_path / "empty_cache"))
     renewed = text = path.read_text(encoding="utf-8")
     with contextlib.ExitStack() as cluster:
         ports: dict[str, str] = {}

@@ -210,6 +210,21 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     assert done.stdout.split() == []
 
 
+@pytest.mark.parametrize(
+    ("command", "unused"),
+    [
+        ("prove_quorum.command", {"raftproof.engine", "raftproof.model", "raftproof.raft", "numpy"}),
+        ("judge.history", {"raftproof.engine", "raftproof.raft", "numpy", "z3"}),
+        ("judge.trace", {"raftproof.engine.checking", "raftproof.raft.process", "coverage", "numpy", "z3"}),
+        ("check.command", {"raftproof.adapter", "coverage", "numba", "z3"}),
+    ],
+)
+def test_a_command_imports_only_what_it_uses(command: str, unused: set[str]) -> None:
+    code = f"import sys, raftproof.cli.{command}; print(*sys.modules)"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert unused.intersection(done.stdout.split()) == set()
+
+
 def test_exported_functions_and_classes_are_described() -> None:
     for package in ("raftproof", "raftproof.model", "raftproof.engine", "raftproof.adapter", "raftproof.history",
                     "raftproof.prove", "raftproof.raft", "raftproof.report", "raftimpl.node"):  # fmt: skip

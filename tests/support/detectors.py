@@ -102,8 +102,8 @@ DETECTORS = {
     "pre-vote-in-old-term": Detectors("PreVote", ADAPTER_JUDGE, liveness="RequestPreVote"),
     "stays-with-dead-leader": Detectors("PreVote", ADAPTER_JUDGE, liveness="RequestPreVote"),
     "commit-scan-stops": Detectors("new leader", ADAPTER_JUDGE, liveness="RequestVoteResponse"),
-    "learner-refuses-vote": Detectors("learners", ADAPTER_JUDGE, liveness="RequestVote"),
-    "learner-never-campaigns": Detectors("a promotion is undone", ADAPTER_JUDGE, liveness="RequestVote"),
+    "learner-refuses-vote": Detectors("tour: outgoing leader", ADAPTER_JUDGE, liveness="RequestVote"),
+    "learner-never-campaigns": Detectors("tour: leading learner", ADAPTER_JUDGE, liveness="RequestVote"),
     "removed-leader-never-campaigns": Detectors("a removal and a restart", ADAPTER_JUDGE, liveness="ElectionTimeout"),
     "reject-behind-snapshot": Detectors("snapshots", ADAPTER_JUDGE, liveness="AppendEntries"),
     "learner-read-stays-at-leader": Detectors("learners", ADAPTER_JUDGE, liveness="ReadIndexRequest"),
@@ -121,9 +121,9 @@ DETECTORS = {
     "lost-snapshot-is-never-repeated": Detectors("snapshots", ADAPTER_JUDGE, liveness="HeartbeatTimeout"),
     "heartbeat-ends-no-probe": Detectors("liveness", ADAPTER_JUDGE, liveness="AppendEntriesResponse"),
     "cached-members-survive-snapshot": Detectors("tour: stale removed", TERMS | ABSTRACTION, code="RequestVote"),
-    "chunks-delay-elections": Detectors("timers", frozenset()),
-    "pause-restarts-election-timer": Detectors("timers", frozenset()),
-    "pause-restarts-quorum-timer": Detectors("timers", frozenset()),
+    "chunks-delay-elections": Detectors("PreVote", frozenset()),
+    "pause-restarts-election-timer": Detectors("PreVote", frozenset()),
+    "pause-restarts-quorum-timer": Detectors("PreVote", frozenset()),
     "asks-one-first": Detectors("a promotion is undone", frozenset(), liveness="PreVoteResponse"),
 }
 

@@ -15,9 +15,9 @@ from raftimpl.node.limits import Timing
 from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
 from raftproof.cli.fault_tolerance.scenario import parse_scenario
-from raftproof.raft.recovery.faults import RegularPause
-from raftproof.raft.recovery.forecast import HORIZON_TIMEOUTS, FaultScenario
-from raftproof.raft.recovery.sampling import STEADY_TIMEOUTS
+from raftproof.raft.liveness.faults import RegularPause
+from raftproof.raft.liveness.forecast import HORIZON_TIMEOUTS, FaultScenario
+from raftproof.raft.liveness.sampling import STEADY_TIMEOUTS
 from raftproof.torture.simulated import server as simulated
 from raftproof.torture.simulated.disk import SimulatedDataDir
 from raftproof.torture.simulated.faults import pause_for

@@ -14,8 +14,9 @@ From the outside in:
 - `reference` is the adapter for our own implementation, and `queued_reference` is a variant with pending writes.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
+
+from raftproof.imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.adapter.api import judge_adapter, replay_schedule
@@ -24,12 +25,5 @@ if TYPE_CHECKING:
 
 __all__ = ["AdapterJudgement", "ScriptedCluster", "judge_adapter", "replay_schedule", "scripted"]
 
-_MODULES = ("schedules.scripted", "api")
-
-
-def __getattr__(name: str) -> Any:
-    """Import the judge on first use: `python -m raftproof.adapter.reference` does not need it."""
-    for module in map(import_module, (f"{__name__}.{each}" for each in _MODULES if name in __all__)):
-        if hasattr(module, name):
-            return getattr(module, name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+# `python -m raftproof.adapter.reference` does not need the judge.
+__getattr__ = lazy_exports(__name__, __all__, ("schedules.scripted", "api"))

@@ -7,24 +7,22 @@ from typing import NamedTuple
 
 import typer
 
-from raftimpl.core.raft import Raft
 from raftproof.adapter.api import judge_adapter
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli import options as o
-from raftproof.cli.check.levels import LevelResult
 from raftproof.cli.check.levels_report import level_words
 from raftproof.cli.exits import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.engine import PropertyResult
-from raftproof.engine.checking import run_check
+from raftproof.engine.case_split import WHOLE
 from raftproof.judgement import deviation_text
 from raftproof.model import PropertyKind
 from raftproof.prove import TheoremResult, conclusion_of, prove_quorums, prove_raft
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
-from raftproof.raft import Bounds, raft_properties, raft_system
-from raftproof.raft.rules import needs_full_audit, variant_named
-from raftproof.raft.terms import relaxation
+from raftproof.raft import Bounds
+from raftproof.raft.check.route import LevelResult, new_check
+from raftproof.raft.rules import variant_named
 from raftproof.report.coverage import features_outside
 from raftproof.tasks import tasks_on
 from raftproof.wrapping import abridged, wrapped
@@ -113,8 +111,7 @@ def demo(workers: o.WorkersOption = None) -> int:
 def check_cluster() -> Section:
     lines = []
     for bounds in CLUSTERS:
-        system = replace(raft_system(bounds), audit=needs_full_audit(None))
-        result = run_check(system, raft_properties(bounds, Raft), relaxed=relaxation(system, bounds))
+        result = replace(new_check(bounds), traces_code=False).check(WHOLE)
         text = f"{level_words(LevelResult(bounds, result))} ({result.states:,} states)"
         lines += wrapped(text, f"{INDENT}{result.verdict.upper()}: ")
         if result.verdict != "holds":

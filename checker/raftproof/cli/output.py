@@ -6,8 +6,8 @@ from typing import Any, Protocol
 import typer
 
 from raftproof.files import write_file
-from raftproof.report import SCHEMA
 from raftproof.report.json_text import json_text
+from raftproof.saved_files import FileKind
 from raftproof.version import __version__
 
 STDOUT = "-"
@@ -44,7 +44,7 @@ def write_json(document: dict[str, Any], target: str | None) -> None:
 
 def write_document(kind: str, fields: dict[str, Any], target: str | None) -> None:
     """Write a document like `write_json`, after its schema, its kind and the version."""
-    write_json({"schema": SCHEMA, "kind": kind, "version": __version__, **fields}, target)
+    write_json({"schema": FileKind.REPORT.format, "kind": kind, "version": __version__, **fields}, target)
 
 
 def write_or_print(text: str, path: Path | None) -> None:

@@ -1,30 +1,35 @@
 """Engines that explore every behaviour of a system. No engine knows Raft.
 
 Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
-of all searches), `modes` (how a search is chosen), and `checking` (`check`, which runs the chosen search).
+of all searches), `modes` (the order of the searches), and `checking` (`check`, which runs them).
 
-- Faster searches: `bfs`, `subsumption` and `abstraction`. They share `tables`, `symmetry` and `jit`.
+- Faster searches: `abstraction`, and `bfs` with its `tables` and `jit`. Both use `symmetry`.
 - Properties: `monitor` for safety, `liveness` and `fairness` for liveness and deadlock.
 - Models of `shared_variables`: `variables`.
 - After a search: `counterexamples`, `shrinking`, `audit`, and `result`.
 - Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
 """
 
+from typing import TYPE_CHECKING
+
 from raftproof.budget import Limit, LimitKind, SearchProgress
-from raftproof.engine.checking import check
-from raftproof.engine.graph import TooManyStatesError, state_graph
-from raftproof.engine.modes import MODES, Mode
-from raftproof.engine.result import (
-    Counterexample,
-    Event,
-    GlobalState,
-    PropertyResult,
-    Result,
-    Unused,
-    VerificationError,
-)
-from raftproof.engine.simulation.scheduler import Faults
-from raftproof.engine.simulation.walks import SimulatedProperty, Simulation, simulate
+from raftproof.imports import lazy_exports
+
+if TYPE_CHECKING:
+    from raftproof.engine.checking import check
+    from raftproof.engine.graph import TooManyStatesError, state_graph
+    from raftproof.engine.modes import MODES, Mode
+    from raftproof.engine.result import (
+        Counterexample,
+        Event,
+        GlobalState,
+        PropertyResult,
+        Result,
+        Unused,
+        VerificationError,
+    )
+    from raftproof.engine.simulation.scheduler import Faults
+    from raftproof.engine.simulation.walks import SimulatedProperty, Simulation, simulate
 
 __all__ = [
     "MODES",
@@ -47,3 +52,7 @@ __all__ = [
     "simulate",
     "state_graph",
 ]
+
+__getattr__ = lazy_exports(
+    __name__, __all__, ("result", "modes", "checking", "graph", "simulation.scheduler", "simulation.walks")
+)

@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 import msgspec
-import numpy as np
 
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.engine.checking import NO_TRANSITION
@@ -348,6 +347,8 @@ def combined_property(checked: PropertyResult, results: Sequence[Result], comple
 
 def count_vectors(results: Sequence[Result]) -> int:
     """Count the distinct vectors of all results, with their permutations; see `Result.fingerprints`."""
+    import numpy as np  # only bfs mode has fingerprints, and the other modes need not wait for this import
+
     rows = np.frombuffer(b"".join(result.fingerprints for result in results), "<u8").reshape(-1, 2)
     hashes, permutation_counts = rows.T
     _, first_of_each = np.unique(hashes, return_index=True)

@@ -26,10 +26,10 @@ from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.counterexamples import counterexample, explained
 from raftproof.engine.liveness import Behaviours, EventGraph
-from raftproof.engine.modes import ENGINES, MODES, Mode, Relaxation, SearchAttempt, attempts_for
+from raftproof.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
-from raftproof.engine.result import Covered, Narrowing, Result, Unused, may_be_unreachable
+from raftproof.engine.result import Covered, Result, Unused, may_be_unreachable
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour, TourSearch
 from raftproof.errors import UsageError, unknown_name
@@ -70,11 +70,9 @@ def check(
             - "bfs": a compiled breadth-first search on all cores. It finds shortest counterexamples, and can check
               every kind of property.
             - "reference": like "bfs", but in plain Python and without symmetry reduction.
-            - "subsumption": a faster search for safety properties on a `Network.DUPLICATING` network. It skips a
-              state if it has already found the same state with additional messages in flight.
-            - "abstraction": scales to the largest models, by merging states that have the same
-              `System.abstraction_key`. Merging can cause false alarms, so a violation is confirmed before it is
-              reported.
+            - "abstraction": a faster search for safety properties on a `Network.DUPLICATING` network. It merges states
+              that have the same `System.abstraction_key`, or without a key, that differ only in their messages.
+              Merging can cause false alarms, so a violation is reported only with a real behaviour.
             - "variables": the default for models built with `shared_variables`. Other models cannot use it.
 
             A model with several initial states needs the "variables" or the "reference" mode.
@@ -84,7 +82,7 @@ def check(
         max_depth: The maximum number of steps from the initial state.
         max_seconds: The time limit, excluding compilation time.
         max_memory: The memory limit for the whole Python process, in bytes.
-        workers: The number of threads in "subsumption" and "bfs" modes. The default is one per core.
+        workers: The number of threads in "bfs" mode. The default is one per core.
         progress: Called with a `SearchProgress` a few times per second.
         bounds: The size of the model, such as `{"servers": 3}`, to show in reports. It does not limit the search.
 
@@ -133,7 +131,7 @@ def run_check(
     fingerprints: bool = False,
     measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
     tour: Tour | None = None,
-    relaxed: Relaxation | None = None,
+    first_attempt: Callable[[SearchOptions], SearchAttempt] | None = None,
     **limits: Any,
 ) -> Result:
     """Implement `check`, with further parameters that are not public because some can make a verdict unsound.
@@ -141,8 +139,8 @@ def run_check(
     - `fingerprints`: compute `Result.fingerprints`.
     - `measure_coverage` receives the explored steps as (pid, state, input), and returns `Result.covered`.
     - `tour`: explore only this behaviour, and each single step that leaves it.
-    - `relaxed` has a larger system with a clock, which abstraction mode explores first. If that search gives up, only
-      `system` is explored, and the result records the difference as a `Narrowing`.
+    - `first_attempt` returns a search to make before the usual ones. The caller guarantees that its system has all
+      behaviours that the verdict is about.
     - `limits` are the fields of `SearchLimits`.
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
@@ -152,14 +150,12 @@ def run_check(
     if mode is not None and mode not in MODES:
         raise unknown_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(**limits), progress, symmetry, workers)
-    attempts = (
-        [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options, relaxed)
-    )
+    attempts = [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options)
+    if first_attempt:
+        attempts.insert(0, first_attempt(options))
     with without_garbage_collection():
         engine, result = _decide(attempts, properties, tour, bounds or {})
 
-    if relaxed and relaxed.narrowing and result.clock_failure and not (result.by_rounds or result.counterexample):
-        result = _narrowed(result, relaxed.narrowing(result.clock_failure))
     if measure_coverage and result.complete:
         result = replace(result, covered=measure_coverage(_explored_steps(engine)))
     if fingerprints and result.complete:
@@ -188,8 +184,7 @@ def _decide(
     while fallbacks and engine.inconclusive_reason and not engine.limit:
         attempt = fallbacks.pop(0)
         spent = engine.budget
-        how = "without sorting steps by round" if attempt.mode == "abstraction" else f"in {attempt.mode} mode"
-        spent.note(f"{engine.inconclusive_reason}: exploring again {how}")
+        spent.note(f"{engine.inconclusive_reason}: exploring again {attempt}")
         # Free the earlier search. Collection was off while it ran, so its tables are all in the youngest generation.
         del engine
         gc.collect(0)
@@ -203,15 +198,6 @@ def _decide(
 def _lacks_only_witness(engine: Engine) -> bool:
     """Return whether a search has given up after it had shown that every invariant holds."""
     return any(engine.inconclusive_reason == may_be_unreachable(checked.name) for checked in engine.monitor.properties)
-
-
-def _narrowed(result: Result, narrowing: Narrowing) -> Result:
-    """Return the result of a search within smaller bounds, which decides only the properties that have a witness."""
-    properties = tuple(
-        checked if checked.witness_depth is not None else replace(checked, verdict="inconclusive")
-        for checked in result.properties
-    )
-    return replace(result, properties=properties, narrowings=(narrowing,))
 
 
 def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
@@ -286,9 +272,9 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
         with suppress(LimitError):
             verify_calls()
         raise
-    if engine.limit or (engine.inconclusive_reason and not _lacks_only_witness(engine)):
+    if engine.limit:
         return  # no verdict rests on this search
-    verify_calls()
+    verify_calls()  # even if the search has given up: the next one may not see an alarm that was due to chance
     # A wrong `permute` can only hide states: a counterexample is real in any case.
     if engine.uses_symmetry and semantics.system.audit and engine.visited_all and not engine.counterexample:
         engine.verify_symmetry()
@@ -358,7 +344,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         fairness=fairness_text(system),
         state_constraint=state_constraint_name(system),
         cut_off=cut_off,
-        unused=_unused(engine, mode) if complete and system.audit else None,
+        unused=_unused(engine) if complete and system.audit else None,
     )
 
 
@@ -403,9 +389,8 @@ def _has_transition(semantics: Semantics) -> bool:
     )
 
 
-def _unused(engine: Engine, mode: str) -> tuple[Unused, ...]:
-    usage = Usage(engine.semantics, engine.answers(), engine.evaluated_steps)
-    return usage.unused(skips_deliveries=mode == "subsumption")
+def _unused(engine: Engine) -> tuple[Unused, ...]:
+    return Usage(engine.semantics, engine.answers(), engine.evaluated_steps).unused()
 
 
 def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:

@@ -61,30 +61,6 @@ def first_violation(
     return None
 
 
-def saturate(semantics: Semantics, events: list[Event]) -> list[Event]:
-    """Append all events that only send something new, until none is left.
-
-    Subsumption mode takes such steps at once and does not record them, so its paths need this to be executable.
-    """
-    execution = Execution(semantics)
-    if any(execution.take(event) is None for event in events):
-        raise RuntimeError("a behaviour that was explored cannot be executed: this is a bug in the checker")
-    events = list(events)
-    while True:
-        state = execution.state()
-        sending = next((each.event for each in semantics.successors(state) if only_sends(state, each)), None)
-        if sending is None:
-            return events
-        events.append(sending)
-        execution.take(sending)
-
-
-def only_sends(before: GlobalState, successor: Successor) -> bool:
-    """Return whether a step changes nothing but the network."""
-    after = successor.state
-    return after is not None and after != before and after.vector == before.vector
-
-
 def counterexample(
     semantics: Semantics, name: str, events: Sequence[Event], start: GlobalState | None = None
 ) -> Counterexample:

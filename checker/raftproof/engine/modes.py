@@ -1,21 +1,19 @@
-"""The modes of `check`, and the one rule that chooses among them.
+"""The modes of `check`, and the order in which it tries them on any model.
 
-Without a mode, `check` makes up to two searches. The *first mode* is plain Python, so most checks never wait for a
-compiler. It may give up, and then the *deciding mode* explores again from the start.
+A check makes the following searches, as far as they apply, until one of them has a verdict or reaches a limit. Each
+search starts from the beginning. All but the last are plain Python, so most checks never wait for a compiler.
 
-| The system and its properties                     | First mode  | Deciding mode |
-|---------------------------------------------------|-------------|---------------|
-| a model of `shared_variables`                     | variables   | variables     |
-| `only_needs_maximal_networks`, an abstraction key | abstraction | subsumption   |
-| `only_needs_maximal_networks`                     | reference   | subsumption   |
-| all others                                        | reference   | bfs           |
+| Search                            | Applies to a system with          | Gives up                               |
+|-----------------------------------|-----------------------------------|----------------------------------------|
+| variables mode                    | `shared_variables`                | never                                  |
+| abstraction mode, with the key    | `may_merge_states`, and a key     | at an alarm that no walk can confirm   |
+| reference mode                    | anything                          | after `MAX_REFERENCE_EVENTS`           |
+| abstraction mode, without any key | `may_merge_states`, two processes | at an alarm that no walk can confirm   |
+| bfs mode                          | a single initial state            | never                                  |
 
-For any other single process without an abstraction key, the deciding mode is bfs. The compiled modes need a single
-initial state, so reference mode decides if there are several and variables mode does not apply.
+Without a key, abstraction mode merges only the states that differ in nothing but their messages.
 
-If the caller gives a `Relaxation`, abstraction mode explores its system before these two searches.
-
-The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
+The order reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,36 +22,23 @@ from typing import Literal, NamedTuple, get_args
 
 from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
-from raftproof.engine.result import Narrowing
 from raftproof.engine.variables import VariablesSearch, is_plain_variables
+from raftproof.errors import UsageError
 from raftproof.model import Network, Property, System
 from raftproof.model.actions import has_several_starts
 
-Mode = Literal["abstraction", "bfs", "reference", "subsumption", "variables"]
+Mode = Literal["abstraction", "bfs", "reference", "variables"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 MAX_REFERENCE_EVENTS = 50_000
-"""As the first mode, reference mode gives up after this many events. They take about as long as loading machine code.
+"""Reference mode gives up after this many events, unless the user has chosen it. Loading machine code takes as long.
 
 States would be the wrong measure: on a duplicating network, a single one may have thousands of deliveries.
 """
 
 
-class Relaxation(NamedTuple):
-    """A system with a clock that contains the system to check, and that abstraction mode explores first."""
-
-    system: System
-    """The caller guarantees that this system violates a property whenever one of the `confirming_systems` does."""
-
-    confirming_systems: tuple[System, ...]
-    """The systems in which an alarm is confirmed, in this order. The last system is the one that the claim is about."""
-
-    narrowing: Callable[[str], Narrowing] | None
-    """Says what is lost if the search gives up for some reason. None if the system to check covers the whole claim."""
-
-
 class SearchAttempt(NamedTuple):
-    """One search of a check."""
+    """One of the searches that a check makes, if all searches before it have given up."""
 
     mode: Mode | Literal["tour"]
     system: System
@@ -63,56 +48,58 @@ class SearchAttempt(NamedTuple):
     def uses_clock(self) -> bool:
         return self.mode == "abstraction" and self.system.clock is not None
 
+    def __str__(self) -> str:
+        if self.mode != "abstraction":
+            return f"in {self.mode} mode"
+        return "without sorting steps by round" if self.system.abstraction_key else "without an abstraction key"
+
 
 def attempts_for(
-    system: System,
-    properties: Sequence[Property],
-    mode: Mode | None,
-    options: SearchOptions,
-    relaxed: Relaxation | None,
+    system: System, properties: Sequence[Property], mode: Mode | None, options: SearchOptions
 ) -> list[SearchAttempt]:
-    """Return the searches of a check. Each runs only if the search before it has given up."""
-    first = SearchAttempt(mode, system, options) if mode else None
-    first = first or SearchAttempt(
-        first_mode(system, properties), system, replace(options, max_events=MAX_REFERENCE_EVENTS)
-    )
-    attempts = [first, SearchAttempt(deciding_mode(system, properties), system, options)]
-    if relaxed and first.mode == "abstraction":
-        confirming = replace(options, confirming_systems=relaxed.confirming_systems)
-        attempts.insert(0, SearchAttempt("abstraction", relaxed.system, confirming))
-    return attempts
+    """Return the searches of a check in their order. If the user has chosen a `mode`, the check begins with it."""
+    if mode is None and is_plain_variables(system):
+        mode = "variables"
+    elif mode is None and has_several_starts(system):  # the other modes need a single initial state
+        mode = "reference"
+    if mode not in (None, "abstraction"):
+        return [SearchAttempt(mode, system, options)]
+
+    has_key = system.abstraction_key is not None
+    may_merge = may_merge_states(system, properties)
+    attempts = []
+    if mode == "abstraction" or (may_merge and has_key):
+        attempts.append(SearchAttempt("abstraction", system, options))
+    attempts.append(SearchAttempt("reference", system, replace(options, max_events=MAX_REFERENCE_EVENTS)))
+    # A single process rarely has messages, and then there is nothing to merge.
+    if may_merge and (has_key or (mode is None and len(system.processes) > 1)):
+        attempts.append(SearchAttempt("abstraction", replace(system, abstraction_key=None, clock=None), options))
+    return [*attempts, SearchAttempt("bfs", system, options)]
 
 
-def first_mode(system: System, properties: Sequence[Property]) -> Mode:
-    """Return the mode that needs no compiler, but may give up."""
-    if is_plain_variables(system) or has_several_starts(system):
-        return deciding_mode(system, properties)
-    can_abstract = system.abstraction_key is not None and only_needs_maximal_networks(system, properties)
-    return "abstraction" if can_abstract else "reference"
-
-
-def deciding_mode(system: System, properties: Sequence[Property]) -> Mode:
-    """Return the fastest mode that only a limit can keep from a verdict."""
-    if is_plain_variables(system):
-        return "variables"
-    if has_several_starts(system):
-        return "reference"
-    # A single process rarely has messages. Subsumption would only cost time.
-    expects_messages = len(system.processes) > 1 or system.abstraction_key is not None
-    return "subsumption" if expects_messages and only_needs_maximal_networks(system, properties) else "bfs"
-
-
-def only_needs_maximal_networks(system: System, properties: Sequence[Property]) -> bool:
-    """Return whether a state with more messages can stand for one with fewer."""
+def may_merge_states(system: System, properties: Sequence[Property]) -> bool:
+    """Return whether a state with more messages can do everything that matters for a state with fewer."""
     return system.network is Network.DUPLICATING and not any(checked.kind.needs_all_states for checked in properties)
 
 
-# Three of the engines need numpy. They are imported on first use, because a server or a judge must not load it.
+def require_mergeable_states(system: System, properties: Sequence[Property]) -> None:
+    """Raise UsageError unless abstraction mode can check these properties of this system."""
+    if system.network is not Network.DUPLICATING:
+        raise UsageError(
+            f'abstraction mode needs a network whose messages never go away, not {system.network.value}; use mode="bfs"'
+        )
+    for checked in properties:
+        if checked.kind.needs_all_states:
+            raise UsageError(f'abstraction mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="bfs"')
+
+
+# Two of the engines need numpy. They are imported on first use, because a server or a judge must not load it.
 
 
 def _abstraction(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
     from raftproof.engine.abstraction.search import AbstractionSearch
 
+    require_mergeable_states(system, properties)
     return AbstractionSearch(system, properties, options)
 
 
@@ -122,16 +109,9 @@ def _bfs(system: System, properties: Sequence[Property], options: SearchOptions)
     return CompleteSearch(system, properties, options)
 
 
-def _subsumption(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.engine.subsumption.search import SubsumptionSearch
-
-    return SubsumptionSearch(system, properties, options)
-
-
 ENGINES: dict[Mode, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {
     "abstraction": _abstraction,
     "bfs": _bfs,
     "reference": ReferenceSearch,
-    "subsumption": _subsumption,
     "variables": VariablesSearch,
 }

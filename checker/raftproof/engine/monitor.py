@@ -149,10 +149,6 @@ class Monitor:
         return [evaluator.property for evaluator in (*self._always, *self._missing)]
 
     @property
-    def lacks_witnesses(self) -> bool:
-        return any(missing.property.name not in self.witness_depth for missing in (*self._missing, *self._missing_step))
-
-    @property
     def steps_tell_names_apart(self) -> bool:
         """Return whether a property of steps may depend on process names."""
         return any(not each.property.symmetric for each in (*self._always_step, *self._missing_step))

@@ -68,7 +68,7 @@ class Engine(Protocol):
     counterexample: Counterexample | None
 
     inconclusive_reason: str | None
-    """Why the search has no verdict although it reached no limit. `check` then runs the deciding mode."""
+    """Why the search has no verdict although it reached no limit. `check` then makes its next search."""
 
     def run(self) -> None:
         """Explore until every state is visited, a property is violated, or a limit is reached.

@@ -167,14 +167,13 @@ class Result(BaseResult):
     """The number of states explored. What counts as a state depends on the search `mode`.
 
     - "reference" and "bfs" count every distinct state of the whole system, after any symmetry reduction.
-    - "subsumption" does not count a state that is just a visited state minus some messages.
     - "abstraction" merges similar states, and counts each merged group once.
     """
 
     all_states: int | None
     """The number of states that the search would have counted without symmetry reduction.
 
-    None if the number is unknown, as when the search is split into parts or its mode is "subsumption" or "abstraction".
+    None if the number is unknown, as when the search is split into parts or its mode is "abstraction".
     """
 
     transitions: int
@@ -183,8 +182,8 @@ class Result(BaseResult):
     depth: int
     """How deep the search went, in steps from the initial state.
 
-    If the search found a counterexample, the depth is the length of that counterexample. The "subsumption" search mode
-    does not count steps whose only effect is to send messages.
+    If the search found a counterexample, the depth is the length of that counterexample. The "abstraction" mode takes
+    many steps at once, so its depth is smaller than the length of the behaviours that it has covered.
     """
 
     local_states: int

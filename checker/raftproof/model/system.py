@@ -229,7 +229,8 @@ class System:
     """A function that tells the "abstraction" search mode which states to merge, to save time.
 
     The function returns a key for a process's state, such as the process's log. States with equal keys are merged. A
-    poor choice of key slows the search down, but cannot cause a wrong verdict.
+    poor choice of key slows the search down, but cannot cause a wrong verdict. Without a key, states are merged only if
+    they differ in nothing but the messages in flight.
 
     The function is called as `abstraction_key(previous_key, state)`. The first argument is the key of the process's
     previous state, or None at the start.

@@ -8,8 +8,9 @@ specification as Markdown or TLA+. `smtlib` exports the queries of all proofs fo
 Each exported name is imported on first use, so that a question about quorums does not load the provers of the code.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
+
+from raftproof.imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
@@ -74,12 +75,7 @@ _MODULES = (
 )
 """The modules that define the exported names, with the slowest to import last."""
 
-
-def __getattr__(name: str) -> Any:
-    if name not in __all__:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    modules = (import_module(f"{__name__}.{module}") for module in _MODULES)
-    return next(getattr(module, name) for module in modules if hasattr(module, name))
+__getattr__ = lazy_exports(__name__, __all__, _MODULES)
 
 
 def __dir__() -> list[str]:

@@ -2,18 +2,25 @@
 
 - The model: `bounds` limits its size, `process` runs one server, `system` joins the servers and records their history,
   and `symmetry` permutes them. `labels` describes their steps.
-- `properties`: the invariants, the refinement of the specification, and reachability. `selection` finds them by name.
-- Variants of the core's rules: `mutants` contains known bugs, `mutant_checks` explores them, and `rules` loads your
-  own.
-- Ways to check: the `suite` of small explorations with its `coverage`; one large exploration in
-  `case_split`; random `walks` with the rates of `simulation`; the table of `fault_tolerance`.
+- `properties`: the invariants, the refinement of the specification, and reachability. `liveness` has the properties
+  that start their own runs, and `selection` finds properties by name.
+- Variants of the core's rules: `mutants` contains known bugs, and `rules` loads your own.
+- `check` has the route that every check takes. Its callers are the `suite` of small explorations with its `coverage`,
+  `mutant_checks`, and the table of `fault_tolerance`.
+- Instead of a check: random `walks` with the rates of `simulation`.
 """
 
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.labels import RaftLabels
-from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
-from raftproof.raft.properties import SAFETY, raft_properties, safety
-from raftproof.raft.system import raft_system
+from typing import TYPE_CHECKING
+
+from raftproof.imports import lazy_exports
+
+if TYPE_CHECKING:
+    from raftproof.raft.bounds import Bounds
+    from raftproof.raft.check.route import check_raft
+    from raftproof.raft.labels import RaftLabels
+    from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
+    from raftproof.raft.properties import SAFETY, raft_properties, safety
+    from raftproof.raft.system import raft_system
 
 __all__ = [
     "MUTANTS",
@@ -21,8 +28,11 @@ __all__ = [
     "Bounds",
     "Mutant",
     "RaftLabels",
+    "check_raft",
     "mutant_named",
     "raft_properties",
     "raft_system",
     "safety",
 ]
+
+__getattr__ = lazy_exports(__name__, __all__, ("bounds", "system", "labels", "mutants", "properties", "check.route"))

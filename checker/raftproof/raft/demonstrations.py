@@ -24,8 +24,7 @@ class Demonstration(NamedTuple):
 
     @property
     def command(self) -> str:
-        options = f"{self.bounds.as_options()} --mode subsumption"
-        return f"raftproof check {options} --property {shlex.quote(self.violated)}"
+        return f"raftproof check {self.bounds.as_options()} --property {shlex.quote(self.violated)}"
 
 
 class QuorumSetup(NamedTuple):

@@ -3,24 +3,32 @@
 For all reachable vectors of local states and all subsets of failed servers, a search decides whether the
 survivors can commit a new write. All messages in flight are lost; the survivors keep their state.
 
+The vectors come from abstraction mode without a key, so a few of them may be unreachable. That cannot spoil an answer
+that is the same for all vectors. An answer that contradicts the specification counts only once a real behaviour
+shows it.
+
 If the members change in the run, only failures that leave a live quorum count: then a new write must be possible.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from functools import cache, partial
+from typing import Any, Literal, NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
-from raftproof.budget import INTERRUPTED, Budget, SearchLimits, SearchProgress
+from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits, SearchProgress
 from raftproof.engine import Counterexample, Result, check
+from raftproof.engine.abstraction.search import AbstractionSearch
+from raftproof.engine.case_split import WHOLE
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.symmetry import AsymmetryError
+from raftproof.model import System, always
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.properties.availability import (
+from raftproof.raft.check.route import RaftCheck
+from raftproof.raft.liveness.survivors import (
     FAILED,
     Continuations,
     Nodes,
@@ -31,16 +39,13 @@ from raftproof.raft.properties.availability import (
     has_live_quorum,
 )
 from raftproof.raft.properties.invariants import STATE_INVARIANTS
-from raftproof.raft.properties.views import entries_committed
-from raftproof.raft.rules import variant_named
+from raftproof.raft.rules import code_of, variant_named
 from raftproof.raft.system import raft_system
+from raftproof.raft.views import entries_committed
 from raftproof.tasks import Tasks
 from raftproof.verdict import BaseResult, Conclusion
 from raftproof.wording import counted, listed
 from raftspec.quorum import fault_tolerance
-
-if TYPE_CHECKING:
-    from raftproof.engine.subsumption.search import SubsumptionSearch
 
 Answer = Literal["yes", "some", "no"]
 
@@ -58,6 +63,9 @@ MAJORITY_RULE = "any majority can commit a new write"
 """The claim of a table in which the members change."""
 
 FIXED_MEMBERS_RULE = "2k+1 servers survive k failures, and 2k servers survive k-1"
+
+MAX_CONFIRMING_STATES = 2_000_000
+"""The limit of the search for a real behaviour that leads to a wrong answer."""
 
 MIN_PARALLEL_VECTORS = 200
 """Smaller rows are computed in this process, because workers take time to start."""
@@ -116,7 +124,7 @@ class FailureRow:
     states: int
     """The states kept while exploring the run before the failures."""
     vectors: int
-    """The reachable vectors of local states, up to a permutation of the servers."""
+    """The vectors of local states that may be reachable, up to a permutation of the servers."""
     hopeless: int
     """The states visited after failures in search of a new write that cannot be committed."""
     seconds: float
@@ -232,7 +240,7 @@ def search_situations(task: CellTask) -> tuple[Cell, int]:
     """Return a task's part of its cell, and the number of hopeless states visited. Raises UnfinishedError."""
     tick = partial(require_time, Budget(task.limits, None))
     # One for all situations: a state that cannot reach a new write need not be searched again.
-    continuations = Continuations(task.bounds, rules_class(task.variant), tick)
+    continuations = Continuations(task.bounds, variant_named(task.variant), tick)
     lengths: dict[Situation, int] = {}
     examples: dict[bool, CellExample] = {}
     with without_garbage_collection():
@@ -253,6 +261,13 @@ def search_situations(task: CellTask) -> tuple[Cell, int]:
     return cell, len(continuations.hopeless)
 
 
+def situations_of(reached: Reached, failures: int, bounds: Bounds) -> Iterator[Situation]:
+    """Yield the situations after some failures; if the members change, only those that leave a quorum."""
+    for situation in after_failures(reached.nodes, failures):
+        if not bounds.changes or has_live_quorum(situation, reached.committed, bounds):
+            yield situation
+
+
 def merge_cells(parts: Sequence[Cell]) -> Cell:
     return Cell(
         failures=parts[0].failures,
@@ -263,10 +278,6 @@ def merge_cells(parts: Sequence[Cell]) -> Cell:
         possible_example=next((part.possible_example for part in parts if part.possible_example), None),
         impossible_example=next((part.impossible_example for part in parts if part.impossible_example), None),
     )
-
-
-def rules_class(variant: type[Raft] | str) -> type[Raft]:
-    return variant_named(variant) if isinstance(variant, str) else variant
 
 
 def require_time(budget: Budget) -> None:
@@ -287,7 +298,6 @@ class RowBuilder:
     ) -> None:
         self._tasks = tasks
         self._variant = variant
-        self._max_seconds = max_seconds
         self._progress = progress
         self.budget = Budget(SearchLimits(max_seconds=max_seconds), None)
         self.rows: list[FailureRow] = []
@@ -297,7 +307,8 @@ class RowBuilder:
         size = counted(bounds.servers, "server")
         self._note(f"exploring the states of {size}")
         safety = self._check_safety(bounds)
-        run = self._run(bounds, symmetry=safety is None or safety.symmetry)
+        symmetry = safety is None or safety.symmetry
+        run = self._run(bounds, symmetry)
         self._note(f"trying all failures of {size}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
         tasks = self._tasks if self._tasks.width > 1 and len(reached) >= MIN_PARALLEL_VECTORS else Tasks()
@@ -309,23 +320,16 @@ class RowBuilder:
         cells = tuple(merge_cells(parts[failures]) for failures in sorted(parts))
         violated = safety.counterexample.violated if safety and safety.counterexample else None
         seconds = self.budget.seconds - begun
-        self.rows.append(FailureRow(bounds, run.states, len(reached), hopeless, seconds, cells, violated))
+        row = FailureRow(bounds, run.states, len(reached), hopeless, seconds, cells, violated)
+        self.rows.append(replace(row, cells=tuple(self._confirm(row, cell, symmetry) for cell in cells)))
 
     def _check_safety(self, bounds: Bounds) -> Result | None:
         """Check changed rules in the run before the failures, and learn whether they treat all servers alike."""
-        rules = rules_class(self._variant)
-        if rules is Raft:  # `raftproof check` covers these bounds
+        if variant_named(self._variant) is Raft:  # `raftproof check` covers these bounds
             return None
-
-        def search(symmetry: bool) -> Result:
-            system = replace(raft_system(bounds, rules), audit=True)
-            seconds = self.budget.remaining_limits().max_seconds
-            return check(system, STATE_INVARIANTS, symmetry=symmetry, max_seconds=seconds, progress=self._progress)
-
-        try:
-            result = search(symmetry=True)
-        except AsymmetryError:
-            result = search(symmetry=False)
+        names = tuple(checked.name for checked in STATE_INVARIANTS)
+        problem = RaftCheck(bounds, self._variant, names, None, True, code_of(self._variant), traces_code=False)
+        result = problem.check(WHOLE, max_seconds=self._seconds_left, progress=self._progress)
         if result.verdict == "inconclusive":
             require_time(self.budget)
             raise UnfinishedError(str(result.limit))
@@ -344,30 +348,58 @@ class RowBuilder:
             raise
         return [results[failed] for failed in sorted(results)]
 
-    def _run(self, bounds: Bounds, symmetry: bool) -> "SubsumptionSearch":
-        from raftproof.engine.subsumption.search import SubsumptionSearch  # importing compiled code is slow
+    @property
+    def _seconds_left(self) -> float | None:
+        return self.budget.remaining_limits().max_seconds
 
-        system = raft_system(bounds, rules_class(self._variant), NonRaisingServer)
-        left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
-        options = SearchOptions(SearchLimits(max_seconds=left), self._progress, symmetry, self._tasks.width)
-        run = SubsumptionSearch(system, (), options)
-        run.run()
+    def _system(self, bounds: Bounds) -> System:
+        return replace(raft_system(bounds, variant_named(self._variant), NonRaisingServer), abstraction_key=None)
+
+    def _run(self, bounds: Bounds, symmetry: bool) -> AbstractionSearch:
+        """Explore the run before the failures."""
+        system = self._system(bounds)
+        run = AbstractionSearch(system, (), SearchOptions(self.budget.remaining_limits(), self._progress, symmetry))
+        with suppress(LimitError):
+            run.run()
+        require_time(self.budget)
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")
-        require_time(self.budget)
         if not run.visited_all:
-            raise UnfinishedError(str(run.limit))
+            raise UnfinishedError(run.inconclusive_reason or str(run.limit))
         return run
 
+    def _confirm(self, row: FailureRow, cell: Cell, symmetry: bool) -> Cell:
+        """If a cell contradicts the specification, replace its example by one that a real behaviour reaches."""
+        bounds, should_survive = row.bounds, row.should_survive(cell)
+        if (cell.impossible_example if should_survive else cell.possible_example) is None:
+            return cell
+        continuation_of = cache(Continuations(bounds, variant_named(self._variant), lambda: None).search)
+
+        def wrong_example(nodes: Any, committed: Entries) -> CellExample | None:
+            for situation in situations_of(Reached(nodes, committed), cell.failures, bounds):
+                if (continuation_of(situation) is not None) != should_survive:
+                    return CellExample(situation, continuation_of(situation))
+            return None
+
+        is_right = always("Right", lambda *state: not wrong_example(*state), "cluster", ghost_view=entries_committed)
+        limits: dict[str, Any] = {"max_states": MAX_CONFIRMING_STATES, "max_seconds": self._seconds_left}
+        found = check(self._system(bounds), [is_right], symmetry=symmetry, **limits).counterexample
+        if found is None:
+            require_time(self.budget)
+            size = f"{counted(bounds.servers, 'server')} and {counted(cell.failures, 'failure')}"
+            raise UnfinishedError(f"the answer for {size} may be wrong, but no behaviour was found that shows it")
+        last: Any = found.states[-1]
+        example = wrong_example(last.processes, entries_committed(last.ghost))
+        return replace(cell, impossible_example=example) if should_survive else replace(cell, possible_example=example)
+
     def _cell_tasks(self, bounds: Bounds, reached: Iterable[Reached]) -> Iterator[CellTask]:
-        """Yield a task for each set of failed servers; if the members change, only for those that leave a quorum."""
+        """Yield a task for each set of failed servers."""
         for failures in range(bounds.all_servers + 1):
             by_failed: dict[tuple[int, ...], Counter[Situation]] = defaultdict(Counter)
-            for nodes, committed in reached:
-                for situation in after_failures(nodes, failures):
-                    if not bounds.changes or has_live_quorum(situation, committed, bounds):
-                        failed = tuple(pid for pid, node in enumerate(situation) if node is FAILED)
-                        by_failed[failed][situation] += 1
+            for servers in reached:
+                for situation in situations_of(servers, failures, bounds):
+                    failed = tuple(pid for pid, node in enumerate(situation) if node is FAILED)
+                    by_failed[failed][situation] += 1
             for failed, situations in by_failed.items():
                 yield CellTask(bounds, self._variant, failed, situations, self.budget.remaining_limits())
 

@@ -10,13 +10,14 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from raftproof.budget import INTERRUPTED
-from raftproof.engine import Result, check
-from raftproof.engine.modes import deciding_mode
+from raftproof.engine import Result
+from raftproof.engine.case_split import WHOLE
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.mutants.catalogue import Mutant, mutant_named
-from raftproof.raft.properties import property_named, raft_properties
+from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.refinement import NAME, violated_action
-from raftproof.raft.rules import split_name, variant_named
-from raftproof.raft.system import raft_system
+from raftproof.raft.rules import code_of, split_name, variant_named
 from raftproof.tasks import Tasks
 from raftproof.verdict import BaseResult, Conclusion, Verdict
 from raftproof.wording import listed, listed_briefly
@@ -30,6 +31,11 @@ class CheckedMutant(NamedTuple):
     """The result for the property that it should violate; for all properties if it is harmless."""
     refined: Result
     """The result for the refinement of the specification; the same as `result` if it is harmless."""
+
+    @property
+    def bounds(self) -> Bounds:
+        """The bounds of the result. A counterexample may need more crashes or heartbeats than the mutant declares."""
+        return Bounds.from_dict(self.result.bounds)
 
     @property
     def violated_action(self) -> str | None:
@@ -119,12 +125,10 @@ def require_finished(result: Result) -> Result:
 
 
 def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None) -> Result:
-    """Explore a mutant within its bounds, for one property or for all."""
-    bounds, rules = mutant.bounds, mutant.variant
-    properties = (property_named(only, bounds, rules),) if only else raft_properties(bounds, rules)
-    system = raft_system(bounds, rules)
-    mode = deciding_mode(system, properties)  # most explorations end in a violation, which abstraction cannot confirm
-    return check(system, properties, mode=mode, workers=workers, bounds=bounds.to_dict())
+    """Check a mutant within its bounds, for one property or for all, in the same way as `raftproof check` does."""
+    names = (only,) if only else tuple(checked.name for checked in raft_properties(mutant.bounds, mutant.variant))
+    problem = RaftCheck(mutant.bounds, mutant.variant, names, None, True, code_of(mutant.variant), traces_code=False)
+    return problem.check(WHOLE, workers=workers)
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

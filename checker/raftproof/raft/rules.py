@@ -21,6 +21,9 @@ from raftproof.imports import allow_user_module
 from raftproof.raft.mutants import mutant_named
 from raftproof.tasks import PACKAGES, digest_of, source_digest
 
+Variant = str | type[Raft] | None
+"""Rules by their name, or as a class, which only this process can use. None stands for our own rules."""
+
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
@@ -35,7 +38,7 @@ def core_digest() -> str:
     return digest_of(sorted(Path(inspect.getfile(Raft)).parent.glob("*.py")))
 
 
-def needs_full_audit(variant: str | None) -> bool:
+def needs_full_audit(variant: Variant) -> bool:
     """Return whether rules may be asymmetric in a way that only the audit of all permutations reveals."""
     return variant is not None or core_digest() != AUDITED_CORE
 
@@ -74,8 +77,10 @@ def describe_variant(name: str) -> str:
     return ", ".join(f"{kind} {value}" for kind, value in (("mutant", mutant), ("rules", rules)) if value)
 
 
-def variant_named(name: str | None) -> type[Raft]:
+def variant_named(name: Variant) -> type[Raft]:
     """Return the class of a variant. Raises UsageError. It imports a module: never pass it a name from a file."""
+    if isinstance(name, type):
+        return name
     mutant, rules = split_name(name)
     own = import_rules(rules) if rules else Raft
     broken = mutant_named(mutant).variant if mutant else Raft
@@ -84,9 +89,9 @@ def variant_named(name: str | None) -> type[Raft]:
     return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
 
 
-def code_of(variant: str | None) -> str:
+def code_of(variant: Variant) -> str:
     """Return a hash of the code of raftproof and of a variant. Raises UsageError."""
-    _, rules = split_name(variant)
+    _, rules = split_name(None if isinstance(variant, type) else variant)
     if not rules:
         return source_digest()
     import_rules(rules)

@@ -10,23 +10,21 @@ allows any number of them, which needs fewer states than counting. For writes, s
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 from msgspec import structs
 
 from raftimpl.core import types as core
-from raftproof.engine.modes import Relaxation
 from raftproof.engine.result import Narrowing
 from raftproof.engine.symmetry import Permutation
 from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibition, Step, System, Voting
 from raftproof.raft.bounds import MAX_COUNT, Bounds
+from raftproof.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.process import ModelNode, command
 from raftproof.raft.properties import safety
-from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
-from raftproof.raft.properties.views import is_leader, log_of
 from raftproof.raft.symmetry import permute_entries, permute_entry
 from raftproof.raft.system import BoundsConstraint, Committed, Election, permute_raft
+from raftproof.raft.views import is_leader, log_of
 from raftproof.wording import counted, listed
 from raftspec import properties
 from raftspec.quorum import majority
@@ -75,19 +73,6 @@ def without_counts(bounds: Bounds) -> Bounds:
     """Return the bounds that a check by terms announces: any number of each uncounted event that may occur at all."""
     unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name)}
     return replace(bounds, **unlimited)
-
-
-def relaxation(system: System, bounds: Bounds, case: Sequence[int] = (), fallback: Bounds | None = None) -> Relaxation:
-    """Return how to check the `raft_system` of some bounds term by term.
-
-    An alarm is first confirmed with the exact counts, which gives simpler counterexamples, and then with any number of
-    events. `fallback` has the bounds that are explored if the search gives up, by default `bounds` with exact counts.
-    """
-    announced = without_counts(bounds)
-    confirming = [system] if announced == bounds else [system, replace(system, constraint=BoundsConstraint(announced))]
-    fallback = fallback or bounds
-    narrowing = None if fallback == announced else partial(narrowing_to, fallback)
-    return Relaxation(by_terms(system, bounds, case), tuple(confirming), narrowing)
 
 
 def narrowing_to(fallback: Bounds, reason: str) -> Narrowing:

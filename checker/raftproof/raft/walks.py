@@ -12,7 +12,7 @@ from raftproof.engine import SimulatedProperty, Simulation, simulate
 from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
 from raftproof.model import Property, PropertyKind
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.deviations import consequence_of, is_deviation
+from raftproof.raft.check.deviations import consequence_of, is_deviation
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.refinement import NAME
 from raftproof.raft.rules import variant_named

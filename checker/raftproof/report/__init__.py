@@ -6,11 +6,16 @@ drawing: `steps_text` for the terminal and Mermaid, `document` as JSON and ITF, 
 command from these.
 """
 
-from raftproof.report.description import assert_holds, describe
-from raftproof.report.document import SCHEMA, itf_document, result_document
-from raftproof.report.graph import dot, graphml, labelled_graph
-from raftproof.report.labels import Labels, PlainLabels
-from raftproof.report.text import result_text
+from typing import TYPE_CHECKING
+
+from raftproof.imports import lazy_exports
+
+if TYPE_CHECKING:
+    from raftproof.report.description import assert_holds, describe
+    from raftproof.report.document import SCHEMA, itf_document, result_document
+    from raftproof.report.graph import dot, graphml, labelled_graph
+    from raftproof.report.labels import Labels, PlainLabels
+    from raftproof.report.text import result_text
 
 __all__ = [
     "SCHEMA",
@@ -25,3 +30,5 @@ __all__ = [
     "result_document",
     "result_text",
 ]
+
+__getattr__ = lazy_exports(__name__, __all__, ("labels", "text", "description", "document", "graph"))

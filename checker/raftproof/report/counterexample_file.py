@@ -20,11 +20,11 @@ from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.liveness.continuations import lifted_restrictions
+from raftproof.raft.liveness.recovery import RECOVERY
 from raftproof.raft.mutants import mutant_named
 from raftproof.raft.process import ModelInput, without_own_fields
 from raftproof.raft.properties import property_named
-from raftproof.raft.properties.continuations import lifted_restrictions
-from raftproof.raft.properties.recovery import RECOVERY
 from raftproof.raft.rounds import Rounds
 from raftproof.raft.rules import split_name, variant_name, variant_named
 from raftproof.raft.system import raft_system

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from random import Random
 
-from raftproof.raft.recovery.faults import LastingFault, draw_fault
+from raftproof.raft.liveness.faults import LastingFault, draw_fault
 from raftproof.torture.nemesis import Link
 
 RESUME_TIMEOUTS = 100

@@ -235,9 +235,9 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--property", "Nonsense"], "unknown property 'Nonsense'"),
         (
             ["check", "--mode", "quick"],
-            "unknown mode 'quick': expected one of abstraction, bfs, reference, subsumption",
+            "unknown mode 'quick': expected one of abstraction, bfs, reference",
         ),
-        (["check", "--mode", "subsumption", "--network", "fifo"], "subsumption mode needs a network"),
+        (["check", "--mode", "abstraction", "--network", "fifo"], "abstraction mode needs a network"),
         (["check", "--network", "tcp"], "unknown network 'tcp': expected one of duplicating, unordered, fifo"),
         (["check", "--max-memory", "lots"], "expected a size such as 500M or 2G"),
         (["check", "--max-memory", "9" * 400 + "G"], "expected a size such as 500M or 2G"),
@@ -251,7 +251,7 @@ def test_a_counterexample_file_that_is_none(
         ([*BFS, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
         ([*BFS, "--graph", "dot"], "invalid --graph dot: expected a name that ends in"),
         (
-            [*BFS[:-1], "subsumption", "--graph", "x.dot"],
+            [*BFS[:-1], "abstraction", "--graph", "x.dot"],
             "--graph needs --mode bfs, which visits every state and transition",
         ),
         (["check", "--graph", "x.dot"], "--graph applies to a single exploration, not to the suite"),

@@ -5,7 +5,8 @@ from functools import partial
 import pytest
 
 from raftproof.cli import demo
-from raftproof.raft import MUTANTS, Bounds, raft_system
+from raftproof.raft import Bounds
+from raftproof.raft.check.route import new_check
 from tests.checker.cli.test_cli import run
 from tests.support.screens import assert_fits_the_screen, run_on_screen
 
@@ -21,7 +22,7 @@ def test_a_small_cluster_holds(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(demo, "CLUSTERS", [Bounds(servers=2, terms=1, writes=0), SMALL])
-    monkeypatch.setattr(demo, "raft_system", lambda bounds: raft_system(bounds, MUTANTS["half-rounded-down"].variant))
+    monkeypatch.setattr(demo, "new_check", lambda bounds: new_check(bounds, "half-rounded-down"))
     lines, exit_code = demo.check_cluster()
     assert (exit_code, lines[0].split(":")[0]) == (1, "  VIOLATED")
     assert "✓" not in "".join(lines)

@@ -4,6 +4,7 @@ import inspect
 import json
 import shlex
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +12,14 @@ import pytest
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.raft import Bounds
+from raftproof.raft.check.deviations import kind_of_deviation
+from raftproof.raft.check.route import new_check
 from raftproof.raft.process import has_fixed_members
+from raftproof.raft.suite import SUITE, Exploration
+from raftproof.raft.suite.ordering import changed_rules_first
+from raftproof.raft.suite.runs import run_suite
+from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.checker.prove.code import safe_rules
 from tests.support.marks import thorough
@@ -45,8 +53,8 @@ def own_module(write_module: Callable[[str, str], None]) -> None:
 
 @pytest.fixture
 def few_continuations(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.raft.deviations.CONTINUATIONS", 5)
-    monkeypatch.setattr("raftproof.raft.deviations.LIVENESS_CONTINUATIONS", 1)
+    monkeypatch.setattr("raftproof.raft.check.deviations.CONTINUATIONS", 5)
+    monkeypatch.setattr("raftproof.raft.check.deviations.LIVENESS_CONTINUATIONS", 1)
 
 
 def answer(command: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
@@ -75,7 +83,7 @@ def test_a_message_with_own_fields_is_no_violation_and_replays(capsys: Capture) 
 
 @pytest.mark.thorough
 def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.raft.case_split.consequence_of", lambda *_: None)
+    monkeypatch.setattr("raftproof.raft.check.route.consequence_of", lambda *_: None)
     code, document = answer("check --mutant count-old-votes --writes 0 --crashes 0", capsys)
     assert (code, document["counterexample"]["property"]) == (1, "Election Safety")
 
@@ -146,3 +154,34 @@ def test_members_are_fixed_only_on_purpose(capsys: Capture) -> None:
 def test_servers_that_let_a_timeout_pass_are_live(capsys: Capture) -> None:
     options = "--exploration 'crashes + transfers' --exploration 'transfers + joint'"
     assert answer(f"check --rules different:WaitsItsTurn {options}", capsys)[0] == 0
+
+
+@pytest.mark.usefixtures("few_continuations")
+def test_the_suite_follows_up_a_known_deviation_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.raft.suite.runs.WAVE_ENDS", (1,))
+    small = Exploration("small", Bounds(servers=2, terms=1, writes=0))
+    first, second = (
+        result for _, result in run_suite([small, small], Tasks(), "different:FollowersCommitAndReadsWait")
+    )
+    assert (first.verdict, second.deviation) == ("deviates", None)
+    assert "Refines the Specification" not in [checked.name for checked in second.properties]
+
+
+def test_another_kind_of_deviation_is_not_tolerated() -> None:
+    problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
+    found = problem.check(()).counterexample
+    known = kind_of_deviation(found.explanation)
+    assert replace(problem, known_deviations=("another kind",)).check(()).counterexample == found
+    other = replace(problem, known_deviations=(known,)).check(()).counterexample
+    assert kind_of_deviation(other.explanation) != known
+
+
+def test_the_explorations_that_can_execute_a_changed_rule_come_first() -> None:
+    class OtherPreVote(Raft):
+        def handle_request_pre_vote(self, *arguments: Any) -> Any:
+            return super().handle_request_pre_vote(*arguments)
+
+    ordered = changed_rules_first(SUITE, OtherPreVote)
+    has_pre_vote = [exploration.bounds.pre_vote for exploration in ordered]
+    assert (has_pre_vote, len(ordered)) == (sorted(has_pre_vote, reverse=True), len(SUITE))
+    assert changed_rules_first(SUITE, safe_rules.FollowersCommit) == list(SUITE)

@@ -47,7 +47,7 @@ def result(*arguments: str, directory: Path | None = None) -> Any:
 @pytest.mark.parametrize("option", ["--cases=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
-    check = [*CHECK, "--mode=subsumption"]  # abstraction mode does not count vectors
+    check = [*CHECK, "--mode=bfs"]  # abstraction mode does not count vectors
     divided = result(*check, "--rules=dying:Rules", option, directory=tmp_path)
     whole = result(*check)
     assert (tmp_path / "dying.py.killed").exists()

@@ -78,7 +78,7 @@ def test_the_hints_of_a_fallback_make_the_suite_inconclusive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     exploration = Exploration("two", Bounds(servers=2, writes=0, candidates={1: 0})).unrestricted()
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", [exploration])
+    monkeypatch.setattr("raftproof.raft.suite.selection.SUITE", [exploration])
     code, text, document = checked(f"{UNSORTABLE} --exploration two --property election-safety", tmp_path, capsys)
     assert (code, document["established"]) == (3, "all properties are true with fixed candidates")
     assert document["explorations"][0]["result"]["bounds"]["candidates"] == {"1": 0}

@@ -11,7 +11,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.cli.fault_tolerance.scenario import parse_scenario
 from raftproof.cli.main import main
-from raftproof.raft.recovery.forecast import Forecaster
+from raftproof.raft.liveness.forecast import Forecaster
 from tests.support.lasting_faults import TOPOLOGIES, observe
 from tests.support.marks import thorough_except
 from tests.support.screens import assert_fits_the_screen, run_on_screen

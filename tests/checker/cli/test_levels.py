@@ -11,12 +11,11 @@ from typing import Any
 import pytest
 
 from raftproof.budget import INTERRUPTED, SEARCH_CLOCK
-from raftproof.cli.check.levels import LevelResult, plan_levels, result_without_statistics
 from raftproof.cli.check.levels_report import level_words
 from raftproof.engine import Result
 from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.raft import Bounds
-from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.check.route import LevelResult, RaftCheck, plan_levels, result_without_statistics
 from raftproof.tasks import Tasks, WorkerLostError
 from tests.checker.cli.test_cli import run
 from tests.checker.cli.test_deviations import answer
@@ -94,7 +93,7 @@ def test_a_level_without_the_requested_property_is_skipped() -> None:
 )
 def test_only_a_search_by_terms_covers_any_number_of_crashes(by_rounds: bool, crashes: int, words: str) -> None:
     bounds = Bounds(crashes=crashes)
-    result = replace(result_without_statistics(problem_within(bounds), INTERRUPTED, 0), by_rounds=by_rounds)
+    result = replace(result_without_statistics(bounds, INTERRUPTED, 0), by_rounds=by_rounds)
     assert level_words(LevelResult(bounds, result)).endswith(f", {words} crashes")
 
 
@@ -129,7 +128,7 @@ def test_all_levels_share_the_limit_on_states(capsys: Capture) -> None:
 
 def test_all_levels_share_the_limit_on_time(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     finished: list[LevelResult] = []
-    monkeypatch.setattr("raftproof.cli.check.command.level_line", finished.append)
+    monkeypatch.setattr("raftproof.cli.check.levels_report.level_line", finished.append)
     monkeypatch.setattr(SEARCH_CLOCK, "now", lambda: 10 * len(finished))
     _, document = answer(f"{THREE_LEVELS} --max-seconds 15", capsys)
     assert (verdicts(document), document["limit"]) == (["holds", "holds", "inconclusive"], "max_seconds=15")
@@ -146,7 +145,7 @@ def test_variables_mode_is_refused_before_the_bounds_are_printed(capsys: Capture
 
 
 def test_memory_is_limited_by_default(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.cli.check.search.default_memory", lambda: 1)
+    monkeypatch.setattr("raftproof.raft.check.route.default_memory", lambda: 1)
     assert answer(THREE_LEVELS, capsys)[1]["limit"] == "max_memory=1"
 
 
@@ -183,7 +182,7 @@ def test_a_violation_beyond_a_level_is_not_attributed_to_that_level(capsys: Capt
 
 
 def test_a_deviation_is_still_reported_after_a_limit(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.raft.case_split.consequence_of", lambda *_: None)
+    monkeypatch.setattr("raftproof.raft.check.route.consequence_of", lambda *_: None)
     fail_at(2, KeyboardInterrupt, monkeypatch)
     code, document = answer("check --servers 3 --mutant vote-for-whoever-asks-first", capsys)
     assert (code, verdicts(document)) == (3, ["deviates", "inconclusive"])

@@ -79,7 +79,7 @@ def test_any_other_report_ends_with_its_verdict(options: str, verdict: str, colu
 @pytest.fixture
 def tiny_suite(monkeypatch: pytest.MonkeyPatch) -> None:
     suite = [Exploration(f"tiny {number}", Bounds(servers=1, terms=1, writes=0)) for number in range(5)]
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", suite)
+    monkeypatch.setattr("raftproof.raft.suite.selection.SUITE", suite)
     monkeypatch.setattr("raftproof.tasks.LocalTasks.completed", Tasks.completed)
 
 

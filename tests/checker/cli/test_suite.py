@@ -79,8 +79,8 @@ def own_module(write_module: Callable[[str, str], None]) -> None:
 
 @pytest.fixture
 def short_suite(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", SUITE[:2])
-    monkeypatch.setattr("raftproof.raft.selection.SAMPLED", ())
+    monkeypatch.setattr("raftproof.raft.suite.selection.SUITE", SUITE[:2])
+    monkeypatch.setattr("raftproof.raft.suite.selection.SAMPLED", ())
 
 
 def checked(options: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
@@ -157,8 +157,8 @@ TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidat
 def test_a_line_has_the_bounds_that_were_explored(
     options: str, ending: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", [TWO_SERVERS])
-    monkeypatch.setattr("raftproof.raft.selection.SAMPLED", ())
+    monkeypatch.setattr("raftproof.raft.suite.selection.SUITE", [TWO_SERVERS])
+    monkeypatch.setattr("raftproof.raft.suite.selection.SAMPLED", ())
     code, out, _ = run(f"check --property election-safety --json result.json {options}".split(), capsys)
     assert (code, ending in " ".join(out.split())) == (0, True), out
     (exploration,) = json.loads(Path("result.json").read_text())["explorations"]
@@ -186,7 +186,7 @@ def test_figure_8_is_told_to_its_end(capsys: Capture) -> None:
         ("--exploration election", "did you mean 'elections'"),
         ("--exploration elections --servers 2", "cannot be combined with bounds"),
         ("--exploration elections --property election-safety --property recovery", "explorations checks Recovery:"),
-        ("--exploration elections --property availability", "none of these explorations checks Availability"),
+        ("--exploration elections --property recovery", "none of these explorations checks Recovery"),
     ],
 )
 def test_an_invalid_exploration_gets_one_line(options: str, error: str, capsys: Capture) -> None:
@@ -245,7 +245,7 @@ def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> No
 
 def test_rules_that_refuse_a_cluster_get_one_line(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     one_server = next(part for part in SUITE if part.bounds.servers == 1)
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", [one_server])
+    monkeypatch.setattr("raftproof.raft.suite.selection.SUITE", [one_server])
     code, _, err = run(["check", "--rules", "theirs:NeedsThree"], capsys)
     assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
 

@@ -8,19 +8,17 @@ from typing import Any
 
 import pytest
 from hypothesis import given, settings
-from hypothesis import strategies as st
 
 from raftproof import FORBID, Property, Result, Step, System
 from raftproof.budget import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
 from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.engine.checking import run_check
-from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.raft import MUTANTS, Bounds, raft_properties
-from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.rules import code_of
 from raftproof.tasks import Tasks
 from tests.conftest import cases
+from tests.support.exact import reachable_vectors
 from tests.support.marks import thorough
 from tests.support.models import tables
 
@@ -88,17 +86,16 @@ def too_large(*failing: Case) -> FaultyTasks:
 
 @pytest.mark.thorough
 @settings(max_examples=cases(300, part=30))
-@given(tables.systems(), tables.properties(), st.sampled_from(["bfs", "subsumption"]))
-def test_random_systems(system: System, properties: list[Property], mode: str) -> None:
-    problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "bfs" else 3]), properties, mode)
+@given(tables.systems(), tables.properties())
+def test_random_systems(system: System, properties: list[Property]) -> None:
+    problem = RandomCheck(replace(system, processes=system.processes[:2]), properties, "bfs")
     system.processes[0].processes = len(problem.system.processes)
     whole = problem.check(())
     assert summary(CaseSplit(problem, Tasks(), SearchLimits()).run(4)) == summary(whole)
-    compared = 1 if mode == "subsumption" and whole.counterexample else None  # it does not promise the shortest
-    assert summary(CaseSplit(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
+    assert summary(CaseSplit(problem, too_large((), (1,)), MEMORY).run()) == summary(whole)
 
 
-def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "subsumption") -> RaftCheck:
+def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "bfs") -> RaftCheck:
     return RaftCheck(bounds, variant, tuple(p.name for p in raft_properties(bounds)), mode, True, code_of(variant))
 
 
@@ -107,28 +104,23 @@ BOUNDS = {
     "forwarding": Bounds(servers=2, writes=2, forwarding=True),
     "torn": Bounds(servers=2, writes=0, crashes=2, crash_points=True),
     "changes": Bounds(servers=1, writes=0, crashes=1, changes=2, spares=1),
-    "three": Bounds(servers=3, writes=1),
+    "three": Bounds(servers=3, writes=1, candidates={1: 0, 2: 1}, cut=((0, 2),)),
 }
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
 def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
-    def vectors(case: Case) -> set[Any]:
-        search = SubsumptionSearch(problem.system(case), [], SearchOptions(symmetry=False))
-        search.run()
-        return set(search.configurations())
-
     problem = check_of(bounds)
     tasks = FaultyTasks()
     assert summary(CaseSplit(problem, tasks, SearchLimits()).run(100)) == summary(problem.check(()))
-    whole = vectors(())
-    parts = list(map(vectors, tasks.explored))
+    whole = reachable_vectors(problem.system(()))
+    parts = [reachable_vectors(problem.system(case)) for case in tasks.explored]
     assert set().union(*parts) == whole
     assert max(map(len, parts)) < len(whole)
 
 
-@pytest.mark.parametrize("mode", ["bfs", thorough("subsumption")])
+@pytest.mark.parametrize("mode", ["bfs", thorough("abstraction")])
 @pytest.mark.parametrize(
     "name", ["never-persist-vote", thorough("vote-for-whoever-asks-first"), thorough("forget-log")]
 )

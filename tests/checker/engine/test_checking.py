@@ -26,7 +26,7 @@ from raftproof.report.document import counterexample_document
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.steps_text import counterexample_text
 
-MODES = ["reference", "subsumption"]
+MODES = ["reference", "abstraction"]
 
 
 class Counter:
@@ -60,7 +60,7 @@ def counters(limit: int = 3, processes: int = 2, fails_at: int | None = None) ->
 def test_a_step_that_changes_nothing_is_no_transition(mode: Any) -> None:
     result = check(counters(limit=3), [], mode=mode)
     assert (result.verdict, result.states, result.transitions, result.depth) == ("holds", 16, 24, 6)
-    assert (result.local_states, result.local_vectors) == (4, 16)
+    assert (result.local_states, result.local_vectors) == (4, 16 if mode == "reference" else None)
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -150,7 +150,7 @@ def test_a_limit_makes_the_verdict_inconclusive(mode: Any, limits: dict[str, Any
     result = check(counters(), properties, mode=mode, **limits)
     assert (result.verdict, result.complete, str(result.limit)) == ("inconclusive", False, named)
     assert {checked.verdict for checked in result.properties} == {"inconclusive"}
-    assert result.states <= 6
+    assert result.states <= 7
     with pytest.raises(VerificationError, match="INCONCLUSIVE"):
         assert_holds(result)
 
@@ -207,25 +207,25 @@ def test_a_constraint_limits_and_remembers() -> None:
     # The initial state, and each of 3 * 10 counts with either process as the last one that moved or rested.
     for mode in MODES:
         result = check(system, [seen, within], mode=mode)  # type: ignore[arg-type]
-        assert (result.verdict, result.local_vectors) == ("holds", 61)
+        assert (result.verdict, result.states) == ("holds", 61)
 
 
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"mode": "quick"}, "unknown mode 'quick': expected one of abstraction, bfs, reference, subsumption"),
+        ({"mode": "quick"}, "unknown mode 'quick': expected one of abstraction, bfs, reference"),
         ({"max_states": 0}, "max_states must be at least 1"),
         ({"max_depth": -1}, "max_depth must be at least 0"),
         ({"workers": 0}, "workers at least 1"),
         ({"properties": [always("A", bool), always("A", bool)]}, "two properties have the same name"),
         ({"properties": [recoverable("R", bool)]}, "recoverable.*bfs"),
-        ({"system": System([Counter(1)], Network.FIFO)}, "subsumption mode needs.*fifo"),
-        ({"system": System([Counter(1)], Network.UNORDERED)}, "subsumption mode needs.*unordered"),
+        ({"system": System([Counter(1)], Network.FIFO)}, "abstraction mode needs.*fifo"),
+        ({"system": System([Counter(1)], Network.UNORDERED)}, "abstraction mode needs.*unordered"),
     ],
 )
 def test_an_invalid_check_raises_usage_error(arguments: dict[str, Any], message: str) -> None:
     with pytest.raises(UsageError, match=message):
-        check(**{"system": counters(), "properties": [], "mode": "subsumption", **arguments})
+        check(**{"system": counters(), "properties": [], "mode": "abstraction", **arguments})
 
 
 def test_a_system_that_makes_no_sense_is_refused() -> None:
@@ -267,8 +267,8 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 def test_a_symmetry_that_is_none_is_refused() -> None:
     system = System([Favourite(1)] * 3, permute=rename)
     with pytest.raises(ModelError, match=r"once the processes are renamed.*symmetry=False"):
-        check(system, [], mode="subsumption")
-    assert check(system, [], mode="subsumption", symmetry=False).verdict == "holds"
+        check(system, [], mode="abstraction")
+    assert check(system, [], mode="abstraction", symmetry=False).verdict == "holds"
 
 
 class Picky(Recorder):
@@ -286,14 +286,14 @@ class Named(Counter):
 def test_a_constraint_that_is_not_symmetric_is_refused() -> None:
     system = System([Named(1)] * 3, constraint=Picky(), permute=rename)
     with pytest.raises(ModelError, match="symmetry=False"):
-        check(system, [], mode="subsumption")
+        check(system, [], mode="abstraction")
 
 
 def test_under_symmetry_a_predicate_may_still_tell_processes_apart() -> None:
     system = System([Named(1)] * 3, permute=rename)
     checked = always("Process 2 rests", lambda states, _: states[2][1] == 0, over="cluster")
     for symmetry in (True, False):
-        result = check(system, [checked], mode="subsumption", symmetry=symmetry)
+        result = check(system, [checked], mode="abstraction", symmetry=symmetry)
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 1

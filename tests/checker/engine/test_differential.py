@@ -1,77 +1,36 @@
 """The explorers agree with each other on random systems."""
 
-import sys
-from unittest.mock import patch
+from typing import Any
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import Network, Property, System, check
 from raftproof.budget import SearchLimits
-from raftproof.engine import GlobalState
 from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.subsumption.search import SubsumptionSearch
 from tests.conftest import cases
+from tests.support.exact import reachable_vectors
 from tests.support.models import tables
 
 LIMIT = 4_000
 
-subsumption_module = sys.modules[SubsumptionSearch.__module__]
-
-
-guesses = st.sampled_from([1, 3, 10, 256])
-"""After how many kept states the subsumption search guesses for the first time what makes no difference."""
-
 
 @settings(max_examples=cases(400, part=20))
-@given(tables.systems(), tables.properties(), st.booleans(), guesses)
-def test_subsumption_agrees_with_reference(
-    system: System, properties: list[Property], symmetry: bool, first_guess: int
-) -> None:
-    reference = check(system, properties, mode="reference", max_states=LIMIT)
-    with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
-        subsumption = check(system, properties, mode="subsumption", symmetry=symmetry)
-    if reference.verdict == "inconclusive":
-        return
-    assert subsumption.verdict == reference.verdict
-    if reference.complete:
-        assert subsumption.complete
-        assert subsumption.local_vectors == reference.local_vectors
-        assert subsumption.states <= reference.states
-        if not subsumption.symmetry:
-            assert subsumption.local_states == reference.local_states
-        assert [p.verdict for p in subsumption.properties] == [p.verdict for p in reference.properties]
-
-
-@settings(max_examples=cases(400, part=20))
-@given(tables.systems(), st.booleans(), guesses)
-def test_subsumption_visits_exactly_the_reachable_states(system: System, symmetry: bool, first_guess: int) -> None:
+@given(tables.systems())
+def test_the_exact_vectors_of_the_tests_are_those_of_reference_mode(system: System) -> None:
     reference = ReferenceSearch(system, [], SearchOptions(SearchLimits(max_states=LIMIT)))
     reference.run()
-    if reference.limit is not None:
-        return
-    subsumption = SubsumptionSearch(system, [], SearchOptions(symmetry=symmetry))
-    with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
-        subsumption.run()
-    met = {
-        subsumption.symmetry.state(GlobalState(processes, frozenset(), ghost), names)
-        for processes, ghost in subsumption.configurations()
-        for names in subsumption.symmetry.permutations
-    }
-    assert met == {state._replace(network=frozenset()) for state in reference.parents}
+    if reference.limit is None:
+        assert reachable_vectors(system) == {(state.processes, state.ghost) for state in reference.parents}
 
 
 @settings(max_examples=cases(300, part=20))
-@given(tables.systems(), tables.properties(), st.sampled_from(["subsumption", "reference"]), guesses)
-def test_every_counterexample_can_be_executed(
-    system: System, properties: list[Property], mode: str, first_guess: int
-) -> None:
-    with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
-        result = check(system, properties, mode=mode, max_states=LIMIT)  # type: ignore[arg-type]
-    found = result.counterexample
+@given(tables.systems(), tables.properties(), st.sampled_from(["abstraction", "reference"]))
+def test_every_counterexample_can_be_executed(system: System, properties: list[Property], mode: Any) -> None:
+    found = check(system, properties, mode=mode, max_states=LIMIT).counterexample
     if found is None:
         return
     semantics = Semantics(system)
@@ -80,12 +39,9 @@ def test_every_counterexample_can_be_executed(
     assert tuple(s.state for s in executed) == found.states[1:]
     relevant = [checked for checked in properties if checked.name == found.violated]
     assert first_violation(semantics, relevant, executed) == (found.length, found.violated)
-    if mode == "subsumption":
-        for position in range(found.length):
-            shorter = execute(semantics, [*found.events[:position], *found.events[position + 1 :]])
-            assert shorter is None or first_violation(semantics, relevant, shorter) is None
-        shortest = check(system, relevant, mode="reference", max_states=LIMIT).counterexample
-        assert shortest is None or found.length >= shortest.length
+    for position in range(found.length):
+        shorter = execute(semantics, [*found.events[:position], *found.events[position + 1 :]])
+        assert shorter is None or first_violation(semantics, relevant, shorter) is None
 
 
 @settings(max_examples=cases(200))

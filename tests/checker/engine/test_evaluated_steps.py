@@ -24,7 +24,6 @@ from raftproof import (
     recoverable,
     sometimes,
 )
-from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.model.clients import RecordCalls
 from raftproof.raft import Bounds, raft_system
@@ -88,7 +87,6 @@ def only_steps(ghost: int, pid: int, before: Any, input: Any, step: Step) -> Any
 def test_an_exception_counts_only_if_the_constraint_allows_the_input(
     permute: Any, wrap: Any, engine: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
 
     def raises(process: Rules, observe: Any) -> bool:
         return is_violated(engine, System([process] * 2, constraint=wrap(FunctionConstraint(observe)), permute=permute))

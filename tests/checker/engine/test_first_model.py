@@ -25,8 +25,6 @@ from raftproof import (
 from raftproof.budget import SEARCH_CLOCK, Budget, Limit, LimitKind, SearchLimits
 from raftproof.engine import Mode
 from raftproof.engine.jit.kernel import interpreting
-from raftproof.engine.modes import deciding_mode
-from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.report import PlainLabels
 from tests.conftest import cases
@@ -112,7 +110,7 @@ def test_only_the_changed_items_of_a_mapping_are_shown() -> None:
     assert PlainLabels().changes(before, after) == ["message['b']: 2 → 3", "message['c']: absent → None"]
 
 
-@pytest.mark.parametrize("mode", ["subsumption", "bfs", "reference"])
+@pytest.mark.parametrize("mode", ["bfs", "reference"])
 def test_stuck_states_are_counted(mode: Mode) -> None:
     result = check(alone(Mine(lambda state, input: Step(state or input), inputs=(1, 2, 3))), [], mode=mode)
     assert "3 states where no process can take a step" in describe(result)
@@ -139,13 +137,10 @@ def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> N
     assert check(system, [], mode=mode).verdict == "holds"
 
 
-@pytest.mark.parametrize("limit", [{}, {"max_states": 150}])
-def test_endless_replies_end_a_subsumption_search(limit: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search, "MAX_ATTEMPTS", 200)
+def test_endless_replies_end_an_abstraction_search(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.engine.abstraction.states.MAX_EXCHANGES", 200)
     process = Mine(lambda state, input: Step(0, [Send(0, input.message + 1)]), Step(0, [Send(0, 0)]), ())
-    assert ("max_states" if limit else "bound your resends") in check(
-        alone(process), [], mode="subsumption", **limit
-    ).limit.text
+    assert "bound your resends" in check(alone(process), [], mode="abstraction").limit.text
 
 
 @pytest.mark.thorough
@@ -158,7 +153,7 @@ def test_a_queue_that_grows_without_a_loop() -> None:
     assert "bound your resends" in check(alone(echo, network=Network.FIFO, lossy=False), []).warning
 
 
-@pytest.mark.parametrize("mode", ["subsumption", "bfs", "abstraction"])
+@pytest.mark.parametrize("mode", ["bfs", "abstraction"])
 @pytest.mark.parametrize("bad", [(1, 1, 0, 0, 1, 0, 0), (0, 0, 1, 1, 0, 0, 1)])
 def test_a_property_may_name_some_of_many_symmetric_processes(bad: tuple[int, ...], mode: Mode) -> None:
     system = replace(alone(Mine()), processes=[Mine()] * 4 + [Mine()] * 3, permute=lambda value, names: value)
@@ -173,12 +168,10 @@ def test_messages_of_the_start_arrive_in_every_engine() -> None:
 
 
 @settings(max_examples=cases(300, part=30))
-@given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.booleans())
-def test_interpreted_kernels_have_the_results_of_machine_code(system: System, properties: Any, bfs: bool) -> None:
+@given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties())
+def test_interpreted_kernels_have_the_results_of_machine_code(system: System, properties: Any) -> None:
     def run() -> Any:
-        mode = "bfs" if bfs else deciding_mode(system, properties)
-        with patch("raftproof.engine.subsumption.search.FIRST_GUESS_AT", 3):
-            result = check(system, properties, mode=mode, max_states=100, workers=1)
+        result = check(system, properties, mode="bfs", max_states=100, workers=1)
         return replace(result, seconds=0, peak_memory=0)
 
     compiled = run()

@@ -107,7 +107,7 @@ def test_random_walks_and_graphs_agree() -> None:
         assert state_graph(system(answer, Network.FIFO)).number_of_nodes() == states
 
 
-@pytest.mark.parametrize("mode", ["reference", "bfs", "subsumption"])
+@pytest.mark.parametrize("mode", ["reference", "bfs", "abstraction"])
 def test_properties_see_the_delivery_of_an_ignored_message(mode: Mode) -> None:
     checked = always_step("Never hello", lambda before, input, step: input != Deliver(0, "hello"))
     assert check(system(ignore, Network.DUPLICATING), [checked], mode=mode).verdict == "violated"
@@ -145,7 +145,7 @@ class ForgottenReturn:
         return FORBID if input == "never" else None
 
 
-@pytest.mark.parametrize("mode", ["reference", "bfs", "subsumption"])
+@pytest.mark.parametrize("mode", ["reference", "bfs", "abstraction"])
 def test_a_constraint_without_a_return_forbids_nothing(mode: Mode) -> None:
     with pytest.raises(ModelError, match="the constraint returned None"):
         check(system(ignore, Network.DUPLICATING, ForgottenReturn()), [], mode=mode)

@@ -239,6 +239,6 @@ def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.Monk
 
 
 @pytest.mark.parametrize("checked", RING_PROPERTIES.values())
-def test_subsumption_mode_refuses(checked: Any) -> None:
+def test_abstraction_mode_refuses(checked: Any) -> None:
     with pytest.raises(UsageError, match='use mode="bfs"'):
-        check(System([Moves()]), [checked], mode="subsumption")
+        check(System([Moves()]), [checked], mode="abstraction")

@@ -47,7 +47,7 @@ def kept() -> set[int]:
     return {id(item) for item in gc.get_objects() if isinstance(item, TracebackType | FrameType)}
 
 
-@pytest.mark.parametrize("mode", ["reference", "bfs", "subsumption"])
+@pytest.mark.parametrize("mode", ["reference", "bfs", "abstraction"])
 @pytest.mark.parametrize(("process", "verdict"), [thorough(Late(), "holds"), (Broken(), "violated")])
 def test_no_traceback_outlives_an_exploration(process: Late, verdict: str, mode: Mode) -> None:
     system = System([process] * 2)

@@ -28,10 +28,10 @@ from raftproof import (
     shared_variables,
 )
 from raftproof.engine import Mode, modes
+from raftproof.engine.bfs.search import ANNOUNCEMENT
 from raftproof.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.engine.protocol import SearchAborted
 from raftproof.engine.reference import STATES_PER_BUDGET_CHECK
-from raftproof.engine.tables.search import ANNOUNCEMENT
 from tests.conftest import ROOT, cases
 from tests.support.models import tables
 from tests.support.models.small import PROCESS_MODES, FunctionConstraint, Rules, run
@@ -46,10 +46,10 @@ WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
     ("system", "properties", "small", "large"),
     [
         (CLOCK, [], "variables", "variables"),
-        (TWO_CLOCKS, [], "reference", "subsumption"),
+        (TWO_CLOCKS, [], "reference", "abstraction"),
         (TWO_CLOCKS, [no_deadlock()], "reference", "bfs"),
         (WITH_KEY, [], "abstraction", "abstraction"),
-        (WITH_KEY, [always("Early", lambda hour: hour < 9)], "subsumption", "subsumption"),
+        (WITH_KEY, [always("Early", lambda hour: hour < 9)], "abstraction", "abstraction"),
         (WITH_KEY, [recoverable("Noon", lambda hour: hour == 0)], "reference", "bfs"),
         (replace(WITH_KEY, network=Network.FIFO), [], "reference", "bfs"),
     ],
@@ -128,9 +128,9 @@ def test_an_aborted_search_is_inconclusive(place: str, mode: Mode) -> None:
     assert (result.verdict, result.limit.kind, result.limit.text) == ("inconclusive", LimitKind.ABORTED, "no answer")
 
 
-def test_each_mode_has_one_first_use(tmp_path: Path) -> None:
+def test_a_cache_has_one_first_use(tmp_path: Path) -> None:
     with patch(f"{cache_directory.__module__}.cache_directory", return_value=tmp_path):
-        assert [claim_first_use(mode) for mode in ("bfs", "bfs", "subsumption")] == [True, False, True]
+        assert [claim_first_use(), claim_first_use()] == [True, False]
 
 
 def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
@@ -156,5 +156,5 @@ def test_small_models_and_raft_need_no_compiler(arguments: str, tmp_path: Path) 
 @pytest.mark.thorough
 def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
     call = "check(two_phase_commit(8), [], mode='bfs', symmetry=False)"
-    assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT.format(mode='bfs')}\n")
+    assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", "")

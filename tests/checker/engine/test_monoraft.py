@@ -19,16 +19,3 @@ def test_reference_mode_has_the_counts_of_tlc(restarts: bool, generated: int, di
     result = check(monoraft(restarts=restarts), [], mode="reference")
     assert result.verdict == "holds"
     assert (result.transitions + 1, result.states, result.depth + 1) == (generated, distinct, depth)
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("restarts", [False, True])
-@pytest.mark.parametrize("symmetry", [False, True])
-def test_subsumption_mode_meets_the_same_vectors_of_servers(restarts: bool, symmetry: bool) -> None:
-    system = monoraft(restarts=restarts)
-    reference = check(system, [], mode="reference")
-    subsumption = check(system, [], mode="subsumption", symmetry=symmetry)
-    assert subsumption.complete
-    assert subsumption.symmetry is symmetry
-    assert subsumption.local_vectors == reference.local_vectors
-    assert subsumption.states < reference.states

@@ -6,9 +6,10 @@ import pytest
 
 from raftproof import FORBID, Deliver, Send, Step, System, always, always_step, check, sometimes
 from raftproof.errors import ModelError
+from tests.support.exact import abstract_vectors, reachable_vectors
 from tests.support.marks import thorough
 
-MODES = ["reference", "subsumption"]
+MODES = ["reference", "abstraction"]
 
 
 class Lamp(NamedTuple):
@@ -63,16 +64,11 @@ def test_messages_of_a_renamed_network_are_delivered() -> None:
     checked = always("never all out", lambda s, g: any(x.on for x in s) or (g.ons, g.offs) != (2, 2), over="cluster")
     results = [
         check(system, [checked], mode="reference"),
-        check(system, [checked], mode="subsumption"),
-        check(system, [checked], mode="subsumption", symmetry=False),
+        check(system, [checked], mode="abstraction"),
+        check(system, [checked], mode="abstraction", symmetry=False),
     ]
     assert [result.verdict for result in results] == ["violated"] * 3
-    tuples = [
-        check(system, [], mode="reference"),
-        check(system, [], mode="subsumption"),
-        check(system, [], mode="subsumption", symmetry=False),
-    ]
-    assert len({result.local_vectors for result in tuples}) == 1
+    assert abstract_vectors(system) >= reachable_vectors(system)
 
 
 class Names(NamedTuple):
@@ -126,23 +122,23 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
         always("a process", lambda state: (state.pid, state.at) != (pid, 2)),
         always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1)),
     ):
-        result = check(system, [checked], mode="subsumption")
+        result = check(system, [checked], mode="abstraction")
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 2
     # Only one process ever moves, so no permutation of its second step is ever executed itself.
     system = System([Counter()] * processes, constraint=OnlyOne(), permute=rename_names)
     checked = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
-    assert check(system, [checked], mode="subsumption").verdict == "violated"
+    assert check(system, [checked], mode="abstraction").verdict == "violated"
     seen = sometimes("a step", lambda before, input, step: (before.pid, before.at) == (pid, 1), over="step")
-    assert check(system, [seen], mode="subsumption").verdict == "holds"
+    assert check(system, [seen], mode="abstraction").verdict == "holds"
 
 
 @pytest.mark.parametrize("processes", [3, 4, 5, 6])
 def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
     for odd in range(processes):
         with pytest.raises(ModelError, match="once the processes are renamed"):
-            check(System([Counter(odd)] * processes, permute=rename_names), [], mode="subsumption")
+            check(System([Counter(odd)] * processes, permute=rename_names), [], mode="abstraction")
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -240,15 +236,11 @@ class Limited:
         return ghost + 1 if ghost < self.sends else FORBID
 
 
-def test_wide_antichains_are_kept_whole() -> None:
-    """After 3 of 6 messages there are 20 maximal networks for one configuration; each leads somewhere else."""
+def test_each_of_many_networks_of_one_vector_is_explored() -> None:
+    """After 3 of 6 messages there are 20 networks for one vector; each leads somewhere else."""
     system = System([Sender()] * 2, constraint=Limited(3))
-    reference = check(system, [], mode="reference")
-    subsumption = check(system, [], mode="subsumption")
-    assert subsumption.local_vectors == reference.local_vectors
-    assert subsumption.states >= 20
     for wanted in (frozenset({0, 1, 2}), frozenset({3, 4, 5}), frozenset({0, 2, 4})):
-        assert check(system, [sometimes("gets them", wanted.__eq__)], mode="subsumption").verdict == "holds"
+        assert check(system, [sometimes("gets them", wanted.__eq__)], mode="abstraction").verdict == "holds"
 
 
 @pytest.mark.parametrize("mode", [*MODES, "bfs"])

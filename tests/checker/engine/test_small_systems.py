@@ -9,7 +9,7 @@ from tests.support.marks import thorough
 from tests.support.models import token_ring as ring
 
 EVERY_STATE: list[Mode] = ["reference", "bfs"]
-MODES: list[Mode] = [*EVERY_STATE, "subsumption"]
+MODES: list[Mode] = [*EVERY_STATE, "abstraction"]
 
 
 @pytest.mark.parametrize("mode", EVERY_STATE)

@@ -177,7 +177,7 @@ def test_the_state_graph_contains_all_initial_states() -> None:
         state_graph(TWO_STARTS, max_states=3)
 
 
-@pytest.mark.parametrize("mode", ["bfs", "subsumption", "abstraction"])
+@pytest.mark.parametrize("mode", ["bfs", "abstraction"])
 def test_no_mode_explores_only_the_first_initial_state(mode: Any) -> None:
     with pytest.raises(UsageError, match="has 2 initial states"):
         check(replace(TWO_STARTS, abstraction_key=lambda _, count: count), ANYTHING, mode=mode)

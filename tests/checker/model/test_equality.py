@@ -12,7 +12,6 @@ import pytest
 from msgspec import Struct
 
 from raftproof import FORBID, Deliver, LabelledConstraint, Send, Step, System, always, always_step, check
-from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.model.equality import is_identical
 from tests.support.models.small import FunctionConstraint, Rules, every_engine, is_violated, run
@@ -199,8 +198,7 @@ def test_equal_labels_outputs_and_summaries_hide_no_violation(pair: tuple[Any, A
 
 
 @pytest.mark.parametrize("results", [(Step(1), Step(True)), (Step(0), Step(False))])
-def test_subsumption_mode_does_not_take_one_message_for_another(results: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
+def test_abstraction_mode_does_not_take_one_message_for_another(results: Any) -> None:
     sender = Rules(
         "new",
         {
@@ -208,7 +206,7 @@ def test_subsumption_mode_does_not_take_one_message_for_another(results: Any, mo
             "late": {"b": Step("done", (Send(1, "b"),))},
         },
     )
-    assert_refused("states", "subsumption", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
+    assert_refused("states", "abstraction", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
 
 
 def test_a_permute_that_changes_a_type_is_refused() -> None:
@@ -218,7 +216,7 @@ def test_a_permute_that_changes_a_type_is_refused() -> None:
 
     system = System([Server(None, {})] * 2, permute=lambda state, names: state and (names[state[0]],))
     with pytest.raises(ModelError, match="are equal, but of different types"):
-        check(system, [], mode="subsumption")
+        check(system, [], mode="bfs")
 
 
 @every_engine

@@ -20,33 +20,33 @@ from raftproof.raft.bounds import ALWAYS_SAVED
 from raftproof.raft.properties.reachability import REACHABILITY
 from raftproof.raft.system import permute_raft
 from tests.conftest import cases
+from tests.support.exact import reachable_vectors
 from tests.support.marks import thorough
 
 ALL_THREE = Bounds(servers=2, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1)
 
-COUNTS: list[tuple[Bounds, int, int, int, int, int]] = [
-    # bounds; states and transitions in reference mode; vectors of servers and history in every mode;
-    # states kept in subsumption mode, with and without symmetry
-    (Bounds(servers=1, terms=1), 3, 2, 3, 3, 3),
-    (Bounds(servers=2, terms=1), 36, 42, 28, 15, 28),
-    (Bounds(servers=2, terms=2), 1_228, 3_044, 189, 132, 191),
-    (Bounds(servers=2, terms=2, crashes=1), 6_158, 18_582, 920, 483, 960),
-    (Bounds(servers=2, terms=2, writes=0, reads=1), 2_604, 7_294, 303, 205, 305),
-    (Bounds(servers=2, terms=1, writes=2, forwarding=True), 2_516, 5_170, 106, 62, 122),
-    (Bounds(servers=2, terms=2, writes=0, heartbeats=1), 1_318, 3_396, 167, 128, 253),
-    (Bounds(servers=3, terms=1), 6_158, 15_294, 1_298, 234, 1_298),
-    (Bounds(servers=1, terms=2, crashes=1, compactions=2), 36, 46, 36, 36, 36),
-    (Bounds(servers=2, terms=1, compactions=1), 86, 130, 58, 30, 58),
-    (Bounds(servers=2, terms=2, writes=0, crashes=1, compactions=1), 2_850, 8_364, 614, 322, 638),
-    (Bounds(servers=2, terms=2, writes=0, transfers=1), 1_458, 3_728, 167, 170, 169),
-    (Bounds(servers=2, terms=2, writes=0, quorum_timeouts=1), 872, 1_952, 203, 132, 205),
-    (ALL_THREE, 11_916, 38_664, 979, 494, 985),
-    (Bounds(servers=3, terms=1, writes=0, compactions=1, heartbeats=1), 16_913, 50_088, 2_648, 464, 2_723),
-    (Bounds(servers=3, terms=1, writes=0, compactions=1, transfers=1), 12_143, 30_936, 2_513, 449, 2_648),
-    (Bounds(servers=3, terms=1, writes=0, transfers=1, quorum_timeouts=1), 6_323, 16_224, 1_463, 274, 1_586),
-    (Bounds(servers=2, terms=1, writes=0, pre_vote=True), 524, 1_384, 84, 45, 84),
-    (Bounds(servers=2, terms=1, writes=0, changes=1, spares=1), 168, 368, 112, 61, 120),
-    (Bounds(servers=2, terms=2, writes=0, changes=1), 746, 1_762, 159, 117, 231),
+COUNTS: list[tuple[Bounds, int, int, int]] = [
+    # bounds; states and transitions in reference mode; vectors of servers and history
+    (Bounds(servers=1, terms=1), 3, 2, 3),
+    (Bounds(servers=2, terms=1), 36, 42, 28),
+    (Bounds(servers=2, terms=2), 1_228, 3_044, 189),
+    (Bounds(servers=2, terms=2, crashes=1), 6_158, 18_582, 920),
+    (Bounds(servers=2, terms=2, writes=0, reads=1), 2_604, 7_294, 303),
+    (Bounds(servers=2, terms=1, writes=2, forwarding=True), 2_516, 5_170, 106),
+    (Bounds(servers=2, terms=2, writes=0, heartbeats=1), 1_318, 3_396, 167),
+    (Bounds(servers=3, terms=1), 6_158, 15_294, 1_298),
+    (Bounds(servers=1, terms=2, crashes=1, compactions=2), 36, 46, 36),
+    (Bounds(servers=2, terms=1, compactions=1), 86, 130, 58),
+    (Bounds(servers=2, terms=2, writes=0, crashes=1, compactions=1), 2_850, 8_364, 614),
+    (Bounds(servers=2, terms=2, writes=0, transfers=1), 1_458, 3_728, 167),
+    (Bounds(servers=2, terms=2, writes=0, quorum_timeouts=1), 872, 1_952, 203),
+    (ALL_THREE, 11_916, 38_664, 979),
+    (Bounds(servers=3, terms=1, writes=0, compactions=1, heartbeats=1), 16_913, 50_088, 2_648),
+    (Bounds(servers=3, terms=1, writes=0, compactions=1, transfers=1), 12_143, 30_936, 2_513),
+    (Bounds(servers=3, terms=1, writes=0, transfers=1, quorum_timeouts=1), 6_323, 16_224, 1_463),
+    (Bounds(servers=2, terms=1, writes=0, pre_vote=True), 524, 1_384, 84),
+    (Bounds(servers=2, terms=1, writes=0, changes=1, spares=1), 168, 368, 112),
+    (Bounds(servers=2, terms=2, writes=0, changes=1), 746, 1_762, 159),
 ]
 """A change of these numbers is a change of the implementation's behaviour: look at it before you write it here."""
 
@@ -58,17 +58,15 @@ def longer_if(is_long: bool, value: Any) -> Any:
 @pytest.mark.parametrize(
     "row", [longer_if(row[1] > 100, row) for row in COUNTS], ids=lambda row: row[0].in_words()[:70]
 )
-def test_pinned_counts(row: tuple[Bounds, int, int, int, int, int]) -> None:
-    bounds, states, transitions, tuples, symmetric, kept = row
+def test_pinned_counts(row: tuple[Bounds, int, int, int]) -> None:
+    bounds, states, transitions, tuples = row
     reference = check(raft_system(bounds), safety(bounds), mode="reference")
     assert (reference.verdict, reference.complete) == ("holds", True)
     assert (reference.states, reference.transitions, reference.local_vectors) == (states, transitions, tuples)
     for symmetry in (True, False):
         bfs = check(raft_system(bounds), safety(bounds), mode="bfs", symmetry=symmetry)
         assert (bfs.verdict, bfs.all_states, bfs.local_vectors) == ("holds", states, tuples)
-    for symmetry, count in ((True, symmetric), (False, kept)):
-        subsumption = check(raft_system(bounds), safety(bounds), mode="subsumption", symmetry=symmetry)
-        assert (subsumption.verdict, subsumption.local_vectors, subsumption.states) == ("holds", tuples, count)
+    assert len(reachable_vectors(raft_system(bounds))) == tuples
 
 
 def test_leadership_is_not_transferred_to_learners() -> None:
@@ -145,7 +143,7 @@ def test_every_reachability_property_is_expected_somewhere() -> None:
     ids=lambda bounds: bounds.in_words()[:90],
 )
 def test_situations_are_reached_where_they_are_expected(bounds: Bounds) -> None:
-    mode: Any = "subsumption" if bounds.network is Network.DUPLICATING else "bfs"
+    mode: Any = "abstraction" if bounds.network is Network.DUPLICATING else "bfs"
     possible = [each.property for each in REACHABILITY if each.possible(bounds)]
     assert_holds(check(raft_system(bounds), possible, mode=mode))
 

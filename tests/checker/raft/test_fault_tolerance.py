@@ -3,10 +3,12 @@
 import json
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import (
@@ -22,21 +24,12 @@ from raftproof.budget import Budget
 from raftproof.cli.fault_tolerance.report import example_lines
 from raftproof.cli.main import main
 from raftproof.engine import Counterexample
+from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.model import Deliver
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.fault_tolerance import FailureTable, explore_failures, runs_with_changes
-from raftproof.raft.mutants import (
-    CommitScanStops,
-    CountOldVotes,
-    HalfRoundedDown,
-    HalfRoundedUp,
-    LearnerRefusesVote,
-    PreVoteKeepsTerm,
-    StaysWithDeadLeader,
-)
-from raftproof.raft.properties.availability import (
+from raftproof.raft.liveness.survivors import (
     FAILED,
     NEW_WRITE,
     Continuations,
@@ -47,9 +40,19 @@ from raftproof.raft.properties.availability import (
     after_failures,
     reaches_goal,
 )
+from raftproof.raft.mutants import (
+    CommitScanStops,
+    CountOldVotes,
+    HalfRoundedDown,
+    HalfRoundedUp,
+    LearnerRefusesVote,
+    PreVoteKeepsTerm,
+    StaysWithDeadLeader,
+)
 from raftproof.tasks import tasks_on
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
+from tests.support.exact import reachable_vectors
 from tests.support.marks import thorough
 from tests.support.screens import assert_fits_the_screen, run_on_screen
 
@@ -195,19 +198,19 @@ def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)
-    run = SubsumptionSearch(raft_system(SMALL[3], OneCommits), (), SearchOptions())
-    run.run()
-    reached = {processes for processes, _ in run.configurations()}
+    reached = {processes for processes, _ in reachable_vectors(raft_system(SMALL[3], OneCommits))}
     roles = [node.server.role for nodes in reached for node in nodes]  # type: ignore[attr-defined]
     cell = table.rows[2].cells[2]
-    assert 0 < roles.count(Role.LEADER) == cell.possible < cell.situations == len(roles)
+    assert 0 < cell.possible < cell.situations
+    assert (cell.possible_example.situation.count(FAILED), Role.LEADER in roles) == (2, True)
+    assert {node.server.role for node in cell.possible_example.situation if node is not FAILED} == {Role.LEADER}
 
 
 # What the answers rest on
 
 
 def situations(bounds: Bounds, variant: type[Raft] = Raft) -> Iterator[Situation]:
-    run = SubsumptionSearch(raft_system(bounds, variant), (), SearchOptions())
+    run = AbstractionSearch(replace(raft_system(bounds, variant), abstraction_key=None), (), SearchOptions())
     run.run()
     reached: Any = dict.fromkeys(processes for processes, _ in run.configurations())
     for failures in range(bounds.servers + 1):
@@ -251,7 +254,7 @@ def test_every_yes_is_a_behaviour_of_the_core() -> None:
 @pytest.mark.parametrize("variant", [Raft, OneCommits, AllElect, CountOldVotes])
 @pytest.mark.parametrize("bounds", [SMALL[2], SMALL[3]], ids=["2", "3"])
 def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raft]) -> None:
-    """Each situation by itself, explored by mode subsumption: the goal is a property that must be violated."""
+    """Each situation by itself, explored by the engine: the goal is a property that must be violated."""
     process = Survivor(bounds.raft(variant), bounds)
 
     class From(Survivor):
@@ -262,7 +265,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
     continuations = Continuations(bounds, variant, lambda: None)
     for situation in list(situations(bounds, variant))[::9]:
         processes = [From(process.raft, bounds)] * bounds.servers
-        result = check(System(processes, constraint=OneNewWrite()), [goal], mode="subsumption", symmetry=False)
+        result = check(System(processes, constraint=OneNewWrite()), [goal], mode="abstraction", symmetry=False)
         assert result.complete or result.verdict == "violated"
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 
@@ -271,9 +274,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
 def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """A bad order leads into dead ends; the search must come back out of them."""
     bounds = SMALL[2]
-    monkeypatch.setattr(
-        "raftproof.raft.properties.availability.order_of", lambda state, successor: -successor.event.pid
-    )
+    monkeypatch.setattr("raftproof.raft.liveness.survivors.order_of", lambda state, successor: -successor.event.pid)
     continuations = Continuations(bounds, Raft, lambda: None)
     for situation in situations(bounds):
         assert (continuations.search(situation) is not None) == (FAILED not in situation)
@@ -291,6 +292,20 @@ def test_successors_of_a_hopeless_state_are_hopeless() -> None:
             assert all(successor.state in continuations.hopeless for successor in continuations._successors(state))
 
 
+def test_a_wrong_answer_in_an_unreachable_vector_is_no_verdict(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Here the search also returns a vector in which both servers have exhausted their terms."""
+    configurations = AbstractionSearch.configurations
+
+    def with_a_stranger(search: AbstractionSearch) -> Any:
+        (nodes, history), *others = configurations(search)
+        stuck = tuple(structs.replace(node, server=structs.replace(node.server, current_term=99)) for node in nodes)
+        return [(nodes, history), *others, (stuck, history)]
+
+    monkeypatch.setattr(AbstractionSearch, "configurations", with_a_stranger)
+    table = explore_failures([2], runs={2: Bounds(servers=2, terms=1, writes=0)})
+    assert (table.verdict, "no behaviour was found" in table.limit) == ("inconclusive", True)
+
+
 # What ends the work
 
 
@@ -300,7 +315,7 @@ def test_without_time_nothing_is_known() -> None:
 
 
 def test_a_run_that_is_cut_short_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(SubsumptionSearch, "run", lambda run: setattr(run, "limit", "max_seconds=1"))
+    monkeypatch.setattr(AbstractionSearch, "run", lambda run: setattr(run, "limit", "max_seconds=1"))
     table = explore_failures((1, 2, 3), runs=SMALL)
     assert (table.rows, table.limit, table.verdict) == ((), "max_seconds=1", "inconclusive")
 

@@ -12,9 +12,9 @@ from raftimpl.timers import Timers
 from raftproof import check
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
+from raftproof.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.mutant_checks import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
-from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import load, recorded, replay
 from tests.support.detectors import DETECTORS
@@ -85,10 +85,10 @@ SHORTEST = {
     "steps-down-for-pre-vote": 7,
     "pre-vote-keeps-term": 9,
     "pre-vote-in-old-term": 3,
-    "stays-with-dead-leader": 7,
+    "stays-with-dead-leader": 5,
     "commit-scan-stops": 4,
     "learner-refuses-vote": 8,
-    "learner-never-campaigns": 15,
+    "learner-never-campaigns": 12,
     "removed-leader-never-campaigns": 12,
     "sticky-server-grants-votes": 11,
     "every-rejection-backs-up": 10,
@@ -123,11 +123,11 @@ SHORTEST = {
     "pause-restarts-quorum-timer": 5,
     "asks-one-first": 16,
 }
-"""BFS mode's counterexamples, which are shortest. Subsumption mode's may be longer by a fifth at most.
+"""The lengths of the counterexamples. Most are shortest, as bfs mode shows.
 
-Those of change-before-own-commit, snapshot-keeps-old-members, snapshot-drops-suffix, late-heartbeat-confirms,
-ranking-goes-stale and write-hides-pending-change are subsumption mode's: bfs mode was not tried. So are those of
-Recovery, which tries only the first state of each kind, and so depends on the order of the search.
+bfs mode was not tried for change-before-own-commit, snapshot-keeps-old-members, late-heartbeat-confirms,
+ranking-goes-stale and write-hides-pending-change. Recovery tries only the first state of each kind, so its lengths
+depend on the order of the search.
 """
 
 LONG = {
@@ -140,7 +140,7 @@ LONG = {
 
 SLOW = {
     "cached-members-survive-snapshot",
-    "chunks-delay-elections", "pause-restarts-quorum-timer", "asks-one-first",
+    "chunks-delay-elections", "pause-restarts-election-timer", "pause-restarts-quorum-timer", "asks-one-first",
     "change-before-own-commit", "count-learners", "members-from-file", "snapshot-has-uncommitted-members",
     "snapshot-keeps-old-members", "learner-confirms-leader", "snapshot-keeps-conflict",
     "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
@@ -152,7 +152,7 @@ SLOW = {
     "rejection-keeps-timer", "stays-with-dead-leader", "removed-leader-never-campaigns", "ranking-goes-stale",
     "write-hides-pending-change", "snapshot-sets-term", "old-term-confirms-read", "new-leader-stays-joint",
     "every-rejection-backs-up", "only-followers-install", "outgoing-voter-abstains", "commit-beyond-match",
-    "match-goes-back", "learner-refuses-vote", "count-old-votes", "pipeline-undoes-backoff",
+    "pre-vote-in-old-term", "match-goes-back", "learner-refuses-vote", "count-old-votes", "pipeline-undoes-backoff",
 }  # fmt: skip
 """They take most of the time of all; others violate the same properties."""
 
@@ -174,7 +174,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     found = result.counterexample
     assert found is not None
     file = tmp_path / "counterexample.json"
-    file.write_bytes(msgspec.json.encode(recorded(found, mutant.bounds, mutant.name, "test")))
+    file.write_bytes(msgspec.json.encode(recorded(found, Bounds.from_dict(result.bounds), mutant.name, "test")))
     assert main(["replay", str(file)]) == (5 if mutant.violates == "Refines the Specification" else 1)
     out = capsys.readouterr().out
     if mutant.violates in CONTINUING_PROPERTIES:
@@ -186,10 +186,10 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     again = replay(load(file))
     assert again.violated == mutant.violates
     assert again.found == found
-    file.write_bytes(msgspec.json.encode(recorded(found, mutant.bounds, None, "test")))
+    file.write_bytes(msgspec.json.encode(recorded(found, Bounds.from_dict(result.bounds), None, "test")))
     assert replay(load(file)).violated is None, "the correct rules do not follow it into a violation"
     assert main(["replay", str(file)]) in {0, 3}
-    assert SHORTEST[mutant.name] <= found.length <= 1.2 * SHORTEST[mutant.name]
+    assert found.length == SHORTEST[mutant.name]
 
 
 @pytest.mark.parametrize(

@@ -281,8 +281,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "appends entries twice": (
         AppendsTwice, Bounds(terms=1, writes=0), "HandleAppendEntries",
-        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the last index is 1, but 2 is "
-        "reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries the last index is 1, but 2 is reported",
     ),
     "keeps what conflicts": (
         KeepsConflicts, Bounds(terms=2, writes=0), "HandleAppendEntries",

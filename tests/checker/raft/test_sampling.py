@@ -9,9 +9,9 @@ from raftproof.engine import Result
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.raft import Bounds
 from raftproof.raft.rules import code_of
-from raftproof.raft.selection import select_explorations
 from raftproof.raft.suite import SAMPLED, SUITE
 from raftproof.raft.suite.sampling import CHOICES, NOT_DRAWN, SampledCheck, draw_bounds
+from raftproof.raft.suite.selection import select_explorations
 from raftproof.report.counterexample_file import Recorded, recorded, replay
 from tests.checker.cli.test_cli import run
 from tests.checker.prove.code import safe_rules
@@ -40,7 +40,7 @@ def test_only_changed_rules_get_sampled_runs_and_they_come_last() -> None:
 
 
 def test_the_report_calls_the_runs_sampled(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr("raftproof.raft.selection.SAMPLED", [SAMPLED[0]._replace(seeds=range(5, 7))])
+    monkeypatch.setattr("raftproof.raft.suite.selection.SAMPLED", [SAMPLED[0]._replace(seeds=range(5, 7))])
     code, out, _ = run(["check", "--exploration", SAMPLED[0].name, "--workers", "1"], capsys)
     assert code == 0
     assert "NOT VIOLATED" in out

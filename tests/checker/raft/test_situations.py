@@ -10,7 +10,7 @@ import pytest
 from raftproof.engine import Result
 from raftproof.engine.semantics import Semantics
 from raftproof.raft import Bounds, raft_system
-from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.coverage.features import FEATURES, PAIRS
 from raftproof.raft.coverage.situations import OF_ROLES, REASONS, UNREACHABLE, count_situations, situations_of
 from raftproof.raft.coverage.tours import TOURS

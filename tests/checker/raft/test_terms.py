@@ -11,18 +11,17 @@ from raftimpl.core.raft import Raft
 from raftproof import Result
 from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.case_split import WHOLE, Case
-from raftproof.engine.checking import run_check
 from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
-from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.properties.views import log_of
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.rules import AUDITED_CORE, code_of, core_digest, variant_named
 from raftproof.raft.symmetry import permute_entries, permute_node
-from raftproof.raft.terms import by_terms, relaxation
+from raftproof.raft.terms import by_terms
+from raftproof.raft.views import log_of
 from tests.support.detectors import TERMS, mutants_detected_by
+from tests.support.exact import abstract_vectors, reachable_vectors
 from tests.support.marks import thorough, thorough_except
 
 NO_WRITE = Bounds(writes=0)
@@ -58,10 +57,10 @@ FEATURES = {
 
 
 @pytest.mark.parametrize("feature", thorough_except(list(FEATURES), "crashes"))
-def test_raft_holds_by_terms_under_all_permutations(feature: str) -> None:
+def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: pytest.MonkeyPatch) -> None:
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
-    system = with_fields(raft_system(bounds), audit=True)
-    result = run_check(system, raft_properties(bounds), relaxed=relaxation(system, bounds))
+    monkeypatch.setattr("raftproof.raft.rules.core_digest", lambda: "edited")  # so that the audit is complete
+    result = problem_of(bounds).check(WHOLE)
     assert (result.verdict, result.by_rounds, result.clock_failure) == ("holds", True, None)
 
 
@@ -98,13 +97,12 @@ def reached_by_terms(bounds: Bounds, case: Case = WHOLE) -> tuple[set[Any], set[
     ],
     ids=str,
 )
-def test_it_reaches_all_logs_and_server_states_of_subsumption_mode(options: dict[str, Any]) -> None:
+def test_it_reaches_all_logs_and_server_states_of_the_real_system(options: dict[str, Any]) -> None:
+    """Larger clusters are compared with the search without a key, which reaches at least the real vectors."""
     bounds = with_fields(NO_WRITE, **options)
     logs, nodes = reached_by_terms(bounds)
-    exact = SubsumptionSearch(raft_system(bounds), [], SearchOptions())
-    exact.run()
-    assert exact.visited_all
-    for vector, _ in exact.configurations():
+    system = with_fields(raft_system(bounds), abstraction_key=None)
+    for vector, _ in reachable_vectors(system) if bounds.all_servers == 2 else abstract_vectors(system):
         assert tuple(map(log_of, vector)) in logs
         assert nodes.issuperset(vector)
 
@@ -139,7 +137,7 @@ def without_hints(name: str) -> Bounds:
 
 @pytest.mark.parametrize("name", thorough_except(mutants_detected_by(TERMS), "count-old-votes"))
 def test_each_mutant_is_caught_by_terms_without_hints(name: str) -> None:
-    result = problem_of(without_hints(name), name).explore(WHOLE)
+    result = problem_of(without_hints(name), name).search(WHOLE)
     assert result.verdict == "violated"
     assert result.by_rounds or name == "snapshot-drops-suffix"  # the walks cannot confirm its first alarm
     assert_replays(result, name)
@@ -231,7 +229,7 @@ def test_a_sceptic_gets_no_wrong_holds(rules: str) -> None:
     variant = f"{__name__}:{rules}"
     problem = problem_of(bounds, variant, name)
     assert problem.goes_by_terms
-    result = problem.explore(WHOLE)
+    result = problem.search(WHOLE)
     assert result.counterexample.violated == name
     assert_replays(result, variant)
 
@@ -246,7 +244,7 @@ ONE_HEARTBEAT = "all properties are true with at most 1 heartbeat"
 
 def test_rules_that_count_an_unlimited_event_fall_back() -> None:
     bounds = Bounds(servers=2, terms=1, writes=0, heartbeats=1)
-    result = problem_of(bounds, f"{__name__}:CountsHeartbeats", "Election Safety").explore(WHOLE)
+    result = problem_of(bounds, f"{__name__}:CountsHeartbeats", "Election Safety").search(WHOLE)
     assert (result.verdict, result.conclusion.established) == ("inconclusive", ONE_HEARTBEAT)
     assert "without end" in result.clock_failure
 
@@ -263,6 +261,6 @@ class ForgetsItsLeaderForANewerCandidate(Raft):
 @pytest.mark.parametrize(("crashes", "verdict"), [(0, "holds"), (1, "inconclusive")])
 def test_a_fallback_holds_only_if_it_covers_the_announced_bounds(crashes: int, verdict: str) -> None:
     bounds = Bounds(servers=2, writes=0, crashes=crashes)
-    result = problem_of(bounds, f"{__name__}:ForgetsItsLeaderForANewerCandidate", "Election Safety").explore(WHOLE)
+    result = problem_of(bounds, f"{__name__}:ForgetsItsLeaderForANewerCandidate", "Election Safety").search(WHOLE)
     assert (result.verdict, result.by_rounds) == (verdict, False)
     assert "stays in an earlier round" in result.clock_failure

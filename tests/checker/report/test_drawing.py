@@ -9,7 +9,7 @@ from examples import lease_lock
 from raftproof import Network, System, always, check
 from raftproof.engine.case_split import WHOLE
 from raftproof.raft import Bounds
-from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.rules import code_of
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.drawing import Diagram, Shape

@@ -12,7 +12,7 @@ from raftproof.cli.check.suite import exploration_line
 from raftproof.cli.main import main
 from raftproof.oracle.steps import Message
 from raftproof.raft import MUTANTS, Bounds, raft_system
-from raftproof.raft.properties.liveness import liveness_property
+from raftproof.raft.liveness.synchrony import liveness_property
 from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator

@@ -1,7 +1,6 @@
 """Processes and constraints of a few lines, and a way to run them in every engine."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -47,9 +46,7 @@ class FunctionConstraint:
 def run(engine: Any, system: System, properties: Sequence[Property] = ()) -> Result | Simulation:
     if engine == "simulate":
         return simulate(system, properties, seed=1, steps=30, walks=30)
-    return check(
-        replace(system, abstraction_key=system.abstraction_key or (lambda _, state: state)), properties, mode=engine
-    )
+    return check(system, properties, mode=engine)
 
 
 def is_violated(engine: Any, system: System, properties: Sequence[Property] = ()) -> bool:

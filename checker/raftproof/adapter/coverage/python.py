@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import coverage
-
 from raftproof.adapter.coverage.gaps import CodeBlock, MeasuredFunction, NoCoverageError
 from raftproof.adapter.coverage.recording import PYTHON_DATA, CoverageRecording
 
 
 def read_python_functions(recording: CoverageRecording) -> list[MeasuredFunction]:
     """Return the functions of the packages that the user has named. Raises NoCoverageError."""
+    import coverage  # only a run with --coverage needs it
+
     measurement = coverage.Coverage(data_file=recording.directory / PYTHON_DATA, config_file=False, branch=True)
     measurement.set_option("run:disable_warnings", ["couldnt-parse"])
     path = recording.directory / "coverage.json"

@@ -24,8 +24,8 @@ from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.oracle.trace.monitor import MonitorState, ServerValidator
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, ModelNode, changed, command, joint_changes_within, members_in
-from raftproof.raft.properties.views import is_leader
 from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ModelReadAnswer
+from raftproof.raft.views import is_leader
 from raftspec import properties
 
 ModelInput = ClusterEvent | CrashWithin | Deliver

@@ -28,9 +28,9 @@ from raftproof.raft.process import CrashWithin, ModelNode
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.invariants import acknowledged_writes_are_never_lost
 from raftproof.raft.properties.reachability import may_install_snapshots
-from raftproof.raft.properties.views import entries_committed, nothing
 from raftproof.raft.symmetry import permute_node
 from raftproof.raft.system import ActionLabel, BoundsConstraint, HistoryVariables, abstraction_key, permute_raft
+from raftproof.raft.views import entries_committed, nothing
 from raftspec import properties
 
 MAX_SYMMETRIC_SERVERS = 4

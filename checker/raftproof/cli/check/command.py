@@ -13,33 +13,38 @@ import typer
 from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
-from raftproof.cli.check.levels import LevelResult, plan_levels, run_levels
-from raftproof.cli.check.levels_report import level_line, levels_report, levels_title, narrowing_advice
+from raftproof.cli.check.levels_report import (
+    CheckWithProgress,
+    LevelPrinter,
+    levels_report,
+    levels_title,
+    narrowing_advice,
+)
 from raftproof.cli.check.models import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.report import ReportOptions, result_report
-from raftproof.cli.check.search import CheckWithProgress, search_level
 from raftproof.cli.check.suite import SuitePrinter, exploration_documents, first_narrowed, suite_as_commands, suite_rows
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
 from raftproof.engine.checking import run_check
-from raftproof.engine.subsumption.search import refuse_unless_valid
+from raftproof.engine.modes import require_mergeable_states
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.coverage.source import DIFFERS
+from raftproof.raft.check.route import LevelResult, RaftCheck, Resources, new_check, plan_levels, run_levels
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.properties import on_request, raft_properties
-from raftproof.raft.rules import code_of, variant_name, variant_named
-from raftproof.raft.selection import select_explorations, select_properties, suite_property_names
+from raftproof.raft.rules import variant_name, variant_named
+from raftproof.raft.selection import select_properties
 from raftproof.raft.suite import Exploration
+from raftproof.raft.suite.ordering import changed_rules_first
 from raftproof.raft.suite.results import SuiteResults, collect_results
 from raftproof.raft.suite.runs import run_suite
+from raftproof.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
 from raftproof.report.labels import Labels, labels_for
@@ -59,10 +64,8 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for your own TLA+-style models. `subsumption` skips redundant states, and "
-    "`abstraction` merges similar states. Those two are faster and miss no violation, but need "
-    "--network duplicating. [default: the fastest mode "
-    "that applies]",
+    "in plain Python. `variables` is BFS for your own TLA+-style models. `abstraction` merges similar states. It is "
+    "faster and misses no violation, but needs --network duplicating. [default: the fastest mode that applies]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
@@ -142,8 +145,8 @@ def check(
     runs whose bounds are random too.
 
     If you set a bound, such as --servers, the command explores a single cluster instead of the suite. It tries every
-    order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
-    availability as well, name the property with --property.
+    order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness as
+    well, name the property with --property.
 
     The check runs in levels. If you leave --terms, --writes or --crashes unset, that bound may start small and grow to
     its default. --max-seconds and --max-states limit the total over all levels. If the check stops early, the report
@@ -151,7 +154,7 @@ def check(
 
     By default, the bounds on crashes, heartbeats, compactions, leadership transfers and quorum timeouts are on/off
     switches: 0 allows none, and 1 or more allows any number. They become exact limits if you add an option that needs a
-    different search algorithm, such as --reads, --forwarding, --candidates, --cut or --mode subsumption. If the check
+    different search algorithm, such as --reads, --forwarding, --candidates, --cut or --mode. If the check
     announces any number of events but can decide only the exact limits, the verdict is inconclusive.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
@@ -257,6 +260,8 @@ def check_suite(options: CheckOptions, names: Sequence[str], list_only: bool) ->
     if list_only:
         typer.echo(suite_as_commands(suite))
         return SUCCESS
+    if options.variant:
+        suite = changed_rules_first(suite, variant_named(options.variant))
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
         return run_suite(suite, tasks, options.variant, only, options.mode, options.symmetry, options.limits)
@@ -294,25 +299,21 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions, 
     """Explore growing bounds, of which the `named` ones are fixed, and print the result; return the exit code."""
     o.require_range("--cases", options.cases, 1, MAX_CASES)
     require_directory(options.checkpoint, "--checkpoint")
-    rules = variant_named(options.variant)
-    available = list(raft_properties(bounds, rules))
-    if options.only:
-        available += on_request(bounds, rules)
-    properties = select_properties(available, options.only)
-    names = [each.name for each in properties]
-    if options.variant:
-        names.append(DIFFERS)
     mode = options.mode
     if graph:
         mode = mode or "bfs"
         require_graph(graph, mode)
+    problem = CheckWithProgress(**vars(new_check(bounds, options.variant, options.only, mode, options.symmetry)))
+    rules = variant_named(options.variant)
     system = raft_system(bounds, rules)
-    if mode in ("abstraction", "subsumption"):  # the engine would refuse only after the bounds are printed
-        refuse_unless_valid(system, properties, mode)
-    # The graph comes first: if it is too large, the user need not wait for the exploration to learn that.
-    graph_line = save_graph(graph, system, properties, options.symmetry, RaftLabels()) if graph else None
+    if mode == "abstraction":  # the engine would refuse only after the bounds are printed
+        require_mergeable_states(system, ())
+    graph_line = None
+    if graph:  # it comes first: if the graph is too large, the user need not wait for the exploration to learn that
+        known = (*raft_properties(bounds, rules), *on_request(bounds, rules))
+        properties = [checked for checked in known if checked.name in problem.properties]
+        graph_line = save_graph(graph, system, properties, options.symmetry, RaftLabels())
 
-    problem = CheckWithProgress(bounds, options.variant, tuple(names), mode, options.symmetry, code_of(options.variant))
     # The report of a graph must be about the same bounds as the graph, which are known to be small.
     plan = [problem] if graph else plan_levels(problem, named, options.only)
     levels = watch_levels(plan, options)
@@ -327,14 +328,11 @@ def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[Level
     """Print the bounds, then run the levels and print each as it ends."""
     # The stream is chosen now, because stdout is redirected while Ray runs.
     echo = partial(print, file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
-
-    def print_level(level: LevelResult) -> None:
-        if len(plan) > 1:
-            echo(level_line(level))
-
     with tasks_on(options.workers, options.ray) as tasks:
         echo(levels_title(plan))
-        levels = run_levels(plan, options.limits, partial(search_level, plan[-1], options, tasks), print_level)
+        is_distributed = options.ray is not None
+        resources = Resources(options.limits, tasks, options.workers, options.cases, options.checkpoint, is_distributed)
+        levels = run_levels(plan, resources, LevelPrinter(echo if len(plan) > 1 else None))
     echo()
     return levels
 

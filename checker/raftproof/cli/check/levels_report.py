@@ -1,20 +1,23 @@
 """The report of `raftproof check` with bounds: a line for each level, and what to try if it stops early."""
 
 import shlex
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from typing import Any
 
+import typer
+
 from raftproof.budget import LimitKind
-from raftproof.cli.check.levels import LevelResult, plan_levels
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.report import ReportOptions, ResultReport, result_report
-from raftproof.engine import Mode
+from raftproof.cli.progress import progress_on_stderr
+from raftproof.engine import Mode, Result
+from raftproof.engine.case_split import Case
 from raftproof.errors import UsageError
 from raftproof.raft.bounds import MAX_COUNT, Bounds
-from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.properties.continuations import lifting_text
+from raftproof.raft.check.route import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
+from raftproof.raft.liveness.continuations import lifting_text
 from raftproof.raft.rules import variant_options, variant_text
 from raftproof.raft.terms import UNCOUNTED
 from raftproof.report.text import MARKS
@@ -23,11 +26,38 @@ from raftproof.wrapping import wrapped, wrapped_list
 
 LEVEL_MARKS = MARKS | {"vacuous": "-"}
 
-EXACT_MODE: Mode = "subsumption"
-"""This mode never goes term by term, so it announces exactly the counts that it checks."""
+EXACT_MODE: Mode = "abstraction"
+"""A check with a chosen mode never goes term by term, so it announces exactly the counts that it checks."""
+
+
+class CheckWithProgress(RaftCheck):
+    """A check whose cases report their progress from their own processes."""
+
+    def check(self, case: Case, **options: Any) -> Result:
+        with progress_on_stderr(f"check ({self.name(case)})", may_redraw=False) as progress:
+            options.setdefault("progress", progress)
+            return super().check(case, **options)
+
+
+class LevelPrinter(CheckObserver):
+    """Shows the progress of a check on stderr. With `echo`, it also prints a line for each level."""
+
+    def __init__(self, echo: Callable[[str], None] | None) -> None:
+        self._echo = echo
+
+    def searching(self) -> AbstractContextManager[ShowProgress | None]:
+        return progress_on_stderr("check")
+
+    def on_note(self, text: str) -> None:
+        typer.echo("\n".join(wrapped(text, "check: ")), err=True)
+
+    def on_level(self, level: LevelResult) -> None:
+        if self._echo:
+            self._echo(level_line(level))
 
 
 def requested_words(problem: RaftCheck) -> str:
+    assert not isinstance(problem.variant, type)
     return problem.bounds.in_words(problem.goes_by_terms) + variant_text(problem.variant)
 
 

@@ -14,16 +14,16 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.situations import SituationCount, count_situations
 from raftproof.raft.coverage.source import Coverage, coverage_of
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import has_fixed_members
-from raftproof.raft.properties import ABOUT_MAJORITIES, raft_properties
-from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
-from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
-from raftproof.raft.recovery.survey import (
+from raftproof.raft.liveness.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
+from raftproof.raft.liveness.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
+from raftproof.raft.liveness.survey import (
     CHAIN_TICKS_PER_TIMEOUT,
     MAX_EXPECTED_TIMEOUTS,
     MAX_EXPECTED_TIMEOUTS_WITH_PAUSES,
     SurveyCounts,
 )
+from raftproof.raft.process import has_fixed_members
+from raftproof.raft.properties import ABOUT_MAJORITIES, raft_properties
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftproof.report import itf_document, result_document
 from raftproof.report.counterexample_file import narrated, recorded

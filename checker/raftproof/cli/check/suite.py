@@ -8,8 +8,8 @@ from raftproof.cli.check.report import recovery_summary
 from raftproof.engine import Result
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.properties.continuations import lifted_restrictions
-from raftproof.raft.recovery.survey import SurveyCounts
+from raftproof.raft.liveness.continuations import lifted_restrictions
+from raftproof.raft.liveness.survey import SurveyCounts
 from raftproof.raft.rules import describe_variant
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property

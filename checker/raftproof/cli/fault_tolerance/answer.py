@@ -12,11 +12,10 @@ from raftimpl.timers import Timers, timers_of
 from raftproof.cli.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.engine.semantics import describe
 from raftproof.errors import RaftproofError
-from raftproof.raft.properties.availability import UnfinishedError
-from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
-from raftproof.raft.recovery.cluster import TICKS_PER_TIMEOUT
-from raftproof.raft.recovery.faults import server_names
-from raftproof.raft.recovery.forecast import (
+from raftproof.raft.liveness.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
+from raftproof.raft.liveness.cluster import TICKS_PER_TIMEOUT
+from raftproof.raft.liveness.faults import server_names
+from raftproof.raft.liveness.forecast import (
     HORIZON_TIMEOUTS,
     PERCENTILE,
     RUNS_PER_ALTERNATIVE,
@@ -27,6 +26,7 @@ from raftproof.raft.recovery.forecast import (
     UnsafeRunError,
     WriteOutcome,
 )
+from raftproof.raft.liveness.survivors import UnfinishedError
 from raftproof.raft.rules import describe_variant, variant_named, variant_options
 from raftproof.report.tables import plain_table, table_text
 from raftproof.verdict import BaseResult, Conclusion

@@ -9,8 +9,8 @@ from raftimpl.core.types import DurableState
 from raftproof.engine import Counterexample
 from raftproof.raft.fault_tolerance import Cell, CellExample, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.liveness.survivors import FAILED, MORE_TERMS, more_terms
 from raftproof.raft.process import ModelNode
-from raftproof.raft.properties.availability import FAILED, MORE_TERMS, more_terms
 from raftproof.raft.rules import describe_variant, variant_options
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.behaviour import Behaviour
@@ -35,7 +35,8 @@ ANSWER_MEANINGS = {
 
 METHOD = (
     "A situation is a reachable state of the cluster, in which some servers then fail permanently and all messages in "
-    "flight are lost. Situations are counted up to symmetry. All runs within the bounds were explored, without "
+    "flight are lost. Situations are counted up to symmetry, and may include some unreachable ones, which are never "
+    "reported as wrong. All runs within the bounds were explored, without "
     "crashes, reads or heartbeats, on a network that loses, duplicates and reorders messages. The table shows what is "
     "possible; it does not guarantee that an election ends in time."
 )

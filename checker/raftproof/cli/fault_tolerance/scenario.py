@@ -7,8 +7,8 @@ from itertools import permutations
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.cli import options as o
 from raftproof.errors import UsageError
-from raftproof.raft.recovery.faults import LastingFault, RegularPause
-from raftproof.raft.recovery.forecast import FaultScenario
+from raftproof.raft.liveness.faults import LastingFault, RegularPause
+from raftproof.raft.liveness.forecast import FaultScenario
 
 DEFAULT_SERVERS = 3
 

@@ -6,8 +6,8 @@ from cmath import rect
 from collections.abc import Iterator, Sequence
 from itertools import combinations
 
-from raftproof.raft.recovery.faults import server_names
-from raftproof.raft.recovery.forecast import FaultScenario
+from raftproof.raft.liveness.faults import server_names
+from raftproof.raft.liveness.forecast import FaultScenario
 from raftproof.report.svg import svg_file
 from raftproof.report.zones_picture import CHARACTER_WIDTH, LINE_HEIGHT, MARGIN, TEXT_WIDTH, text
 from raftproof.wording import counted

@@ -75,7 +75,7 @@ def mutants(
     for row in rows:
         counterexample = None
         if row.result.counterexample:
-            saved = recorded_and_saved(row.result.counterexample, row.mutant.bounds, row.mutant.name, save)
+            saved = recorded_and_saved(row.result.counterexample, row.bounds, row.mutant.name, save)
             counterexample = saved.document
         documents.append(mutant_document(row, counterexample))
     conclusion = MutantsResult(rows, unchecked).conclusion

@@ -71,7 +71,7 @@ def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbos
     found = rows[0].result.counterexample if len(rows) == 1 else None
     if verbose and found:
         mutant = rows[0].mutant
-        lines += [counterexample_text(found, narrated(found, mutant.bounds, mutant.name)), ""]
+        lines += [counterexample_text(found, narrated(found, rows[0].bounds, mutant.name)), ""]
     if not verbose and rows:
         details = "the counterexample" if found else "each mutant's result and bounds"
         is_complete = not found and len(rows) <= MAX_DETAILED_MUTANTS

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.deviations import is_deviation
-from raftproof.raft.properties.continuations import lifting_text
+from raftproof.raft.check.deviations import is_deviation
+from raftproof.raft.liveness.continuations import lifting_text
 from raftproof.raft.rules import describe_variant
 from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text

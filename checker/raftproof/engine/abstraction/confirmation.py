@@ -33,6 +33,9 @@ MAX_COUNTEREXAMPLES = 8
 WALKS_PER_DISTANCE = 4
 """After this many walks from a waypoint, a waypoint that is one step further from the goal is as promising."""
 
+NEW_MESSAGE_DISTANCE = 10
+"""A path that only brings a new message to a known waypoint counts as this much further from the goal."""
+
 DETOUR_CHANCES = (0, 0, 0.02, 0.3)
 """How often a walk accepts a step away from the goal: the shortest way on the map may not exist in reality."""
 
@@ -76,6 +79,46 @@ class WalkedPath(NamedTuple):
 
     abstract_ghost: Value
     keys: tuple[int, ...]
+
+
+class WalkArchive:
+    """The paths from which new walks start: the latest to each waypoint, and the first with each message there.
+
+    An abstract state has the messages of all paths that lead to it. An alarm may need a rare one of these messages.
+    """
+
+    def __init__(self, distances: dict[Waypoint, int]) -> None:
+        self._distances = distances
+        self._paths: list[WalkedPath] = []
+        self._queue: list[tuple[float, int]] = []  # priorities, with positions in `_paths`
+        self._latest: dict[Waypoint, int] = {}
+        self._messages: defaultdict[Waypoint, set[Event]] = defaultdict(set)
+
+    def add_start(self, path: WalkedPath, waypoint: Waypoint) -> None:
+        self._append(path, self._distances.get(waypoint, 0))
+
+    def add(self, path: WalkedPath, waypoint: Waypoint) -> None:
+        if waypoint not in self._distances:
+            return
+        known = self._messages[waypoint]
+        if waypoint not in self._latest:
+            self._latest[waypoint] = self._append(path, self._distances[waypoint])
+        elif len(path.events) < MAX_PATH_STEPS:
+            self._paths[self._latest[waypoint]] = path  # the earlier path may have made a guess that fails only later
+            if not known.issuperset(path.deliveries):
+                self._append(path, self._distances[waypoint] + NEW_MESSAGE_DISTANCE)
+        known.update(path.deliveries)
+
+    def choose(self) -> WalkedPath:
+        """Return a path that ends near the goal, and has not been continued often."""
+        priority, position = self._queue[0]
+        heapq.heapreplace(self._queue, (priority + 1 / WALKS_PER_DISTANCE, position))
+        return self._paths[position]
+
+    def _append(self, path: WalkedPath, distance: int) -> int:
+        self._paths.append(path)
+        heapq.heappush(self._queue, (distance, len(self._paths) - 1))
+        return len(self._paths) - 1
 
 
 class GuidedSearch:
@@ -126,23 +169,16 @@ class GuidedSearch:
 
     def search(self, distances: dict[Waypoint, int], max_events: int, is_done: Callable[[], object]) -> None:
         """Walk until `is_done` returns a true value, or about `max_events` events were tried. Raises LimitError."""
+        archive = WalkArchive(distances)
         start = self._start()
-        origin = self._waypoint_of(start)
-        paths = {origin: start}
-        queue = [(float(distances.get(origin, 0)), 0, origin)]
+        archive.add_start(start, self._waypoint_of(start))
         end = self._tried + max_events
         while self._tried < end and not is_done():
             self._tried += 1
-            priority, order, waypoint = queue[0]
-            heapq.heapreplace(queue, (priority + 1 / WALKS_PER_DISTANCE, order, waypoint))
-            for path, reached in self._walk(paths[waypoint], distances):
+            for path, reached in self._walk(archive.choose(), distances):
                 if is_done():
                     return
-                if reached in distances and reached != origin:
-                    if reached not in paths:
-                        heapq.heappush(queue, (distances[reached], len(paths), reached))
-                    if reached not in paths or len(path.events) < MAX_PATH_STEPS:
-                        paths[reached] = path  # the earlier path may have made a wrong guess that shows only later
+                archive.add(path, reached)
             self.monitor.forget(10 * MAX_CACHED)
 
     def _start(self) -> WalkedPath:
@@ -154,7 +190,7 @@ class GuidedSearch:
         return WalkedPath((), state, deliveries, self._explored.initial().ghost, keys)
 
     def _walk(self, path: WalkedPath, distances: dict[Waypoint, int]) -> Iterator[tuple[WalkedPath, Waypoint]]:
-        """Continue a path at random; yield it whenever it reaches another waypoint."""
+        """Continue a path at random; yield it whenever it reaches another waypoint, or sends a new message."""
         random = self._random
         detour_chance = random.choice(DETOUR_CHANCES)
         delivery_weight = random.choice(DELIVERY_WEIGHTS)
@@ -169,9 +205,9 @@ class GuidedSearch:
                         break
             else:
                 return
-            path = after
-            if reached != waypoint:
-                waypoint = reached
+            has_news = reached != waypoint or len(after.deliveries) > len(path.deliveries)
+            path, waypoint = after, reached
+            if has_news:
                 yield path, waypoint
 
     def _shuffled_events(

@@ -18,16 +18,20 @@ from raftproof.engine.monitor import Monitor
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, may_be_unreachable, may_be_violated
 from raftproof.engine.semantics import Semantics, describe
-from raftproof.engine.subsumption.search import refuse_unless_valid
 from raftproof.engine.symmetry import AsymmetryError, Symmetry
-from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, System, Value
 
 TICKS_PER_BUDGET_CHECK = 256
 
 WALKED_EVENTS_PER_STEP = 100
+MIN_WALKED_EVENTS = 30_000
 MAX_WALKED_EVENTS = 3_000_000
-"""The effort to confirm one finding grows with the search, because in a small system subsumption mode is faster."""
+"""The effort to confirm one finding grows with the search, because a small system is cheap to explore exactly."""
+
+
+def whole_state(_: Value, state: Value) -> Value:
+    """The key of a system that has none. It merges only the states that differ in nothing but their messages."""
+    return state
 
 
 class AbstractionSearch:
@@ -40,11 +44,6 @@ class AbstractionSearch:
     warning = None
 
     def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
-        refuse_unless_valid(system, properties, "abstraction")
-        if system.abstraction_key is None:
-            raise UsageError(
-                'abstraction mode needs a system with an abstraction_key function; or use mode="subsumption"'
-            )
         self.semantics = Semantics(system)
         self.limits = options.limits
         self.budget = Budget(options.limits, options.progress)
@@ -62,7 +61,7 @@ class AbstractionSearch:
         self._ticks = 0
         self._abstract_monitor = Monitor(properties)  # its witnesses may be unreachable, unlike those of `monitor`
         self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
-        self._naming = Naming(self._steps, system.abstraction_key)
+        self._naming = Naming(self._steps, system.abstraction_key or whole_state)
         self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
         self._rounds: list[RoundStates] = []
         self._graph = WaypointGraph()
@@ -77,6 +76,8 @@ class AbstractionSearch:
         except (LimitError, MemoryError, AsymmetryError):
             raise
         except OverflowError as error:
+            if self._system.abstraction_key is None:  # only messages were merged, so no other search would end either
+                raise LimitError(Limit(LimitKind.GROWING_NETWORK, f"{error}: bound your resends")) from error
             self.inconclusive_reason = self.inconclusive_reason or str(error) or describe(error)
         except Exception as error:  # a model need not be prepared for unreachable states
             self.inconclusive_reason = self.inconclusive_reason or f"an abstract state causes {describe(error)}"
@@ -152,6 +153,8 @@ class AbstractionSearch:
                 del current.grown[name]
                 self._tick()
                 self._expand(current, name)
+                if self.limits.max_states and self.states > self.limits.max_states:
+                    raise LimitError(Limit.at(LimitKind.STATES, self.limits.max_states))
             if current.grown:
                 self.depth += 1
             else:
@@ -163,12 +166,10 @@ class AbstractionSearch:
 
     def _expand(self, current: RoundStates, name: StateName) -> None:
         self._waypoint = waypoint = self._waypoint_of(name)
-        # Without a clock, subsumption mode decides about alarms, so only witnesses need the graph.
-        needs_graph = self._system.clock or self._abstract_monitor.lacks_witnesses
         wins = []
         for target, state in current.expand(name):
             self.transitions += 1
-            if current.merge(target, state) and needs_graph:
+            if current.merge(target, state):
                 self._graph.predecessors[self._waypoint_of(target)].add(waypoint)
                 if target.has_winner and not name.has_winner:
                     wins.append((target, state))
@@ -212,11 +213,8 @@ class AbstractionSearch:
         return Waypoint(self._rounds[-1].round.number, name)
 
     def _confirm_violation(self) -> None:
-        """Look for a counterexample near the waypoint of an alarm.
-
-        Without a clock, subsumption mode reaches almost as far as this search, and finds a shortest counterexample.
-        """
-        if self._system.clock is None or self._waypoint is None:
+        """Look for a real behaviour that violates a property, on the way to the state that raised the alarm."""
+        if self._waypoint is None:
             return
         invariants = [checked for checked in self.monitor.properties if checked.kind is PropertyKind.ALWAYS]
         distances = self._graph.distances_to(self._waypoint)
@@ -244,7 +242,7 @@ class AbstractionSearch:
 
     @property
     def _max_walked_events(self) -> int:
-        return min(MAX_WALKED_EVENTS, WALKED_EVENTS_PER_STEP * (self.local_transitions + 1))
+        return min(MAX_WALKED_EVENTS, MIN_WALKED_EVENTS + WALKED_EVENTS_PER_STEP * self.local_transitions)
 
     def _tick(self) -> None:
         """Count a piece of work, and check the limits now and then. Raises LimitError."""

@@ -12,6 +12,9 @@ from raftproof.engine.abstraction.rounds import RoundSteps
 
 MAX_CACHED_NAMES = 200_000
 
+MAX_EXCHANGES = 2_000
+"""The limit for a chain of messages, each of which answers the one before, within one abstract state."""
+
 
 class AbstractState(NamedTuple):
     """The contents of an abstract state. They only grow."""
@@ -114,6 +117,8 @@ class RoundStates:
         while True:
             repetitions += 1
             self._steps.require_short(repetitions)
+            if repetitions > MAX_EXCHANGES:
+                raise OverflowError("the processes keep answering each other with new messages")
             network_before = network
             exits = []
             for pid, position in enumerate(positions):

@@ -26,17 +26,13 @@ class PermutedCall(NamedTuple):
     permuted_result: Any
 
 
-def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers, probed_once: Iterable[Call]) -> None:
-    """Raise ModelError unless every permuted call has the permuted result.
-
-    `probed_once` are the deliveries that subsumption mode has executed in advance, each under only one permutation.
-    """
-    orbits = Orbits(semantics, symmetry)
-    if symmetry.probes_all:
-        orbits.verify_steps(probed_once)
+def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers) -> None:
+    """Raise ModelError unless every call of the search, when it is permuted, has the permuted result."""
+    if symmetry.probes_all:  # the search has already tried all permutations
         return
+    orbits = Orbits(semantics, symmetry)
     orbits.verify_inputs(answers.inputs)
-    orbits.verify_steps([*answers.steps, *probed_once])
+    orbits.verify_steps(answers.steps)
     orbits.verify_constraint((each.pid, each.before, each.input, each.ghost) for each in answers.observations)
 
 

@@ -7,7 +7,6 @@ rightly ignore some messages, such as late ones.
 
 import dataclasses
 import enum
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any, Literal, NamedTuple
 
@@ -16,8 +15,8 @@ from msgspec.structs import astuple
 
 from raftproof.engine.audit.determinism import ActionCalls, Answers
 from raftproof.engine.result import Unused
-from raftproof.engine.semantics import Semantics, execute_step
-from raftproof.model import START, Deliver, Envelope, Step, Value
+from raftproof.engine.semantics import Semantics
+from raftproof.model import START, Deliver, Step, Value
 from raftproof.model.process import as_named
 
 
@@ -38,9 +37,6 @@ class Usage:
     def __init__(self, semantics: Semantics, answers: Answers, steps: Iterable[tuple[Any, ...]]) -> None:
         self._processes = semantics.system.processes
         self._sent = set(semantics.initial_messages)
-        self._states = answers.inputs
-        self._delivered: dict[tuple[int, Value], set[Value]] = defaultdict(set)
-        """By (pid, state): its successors by explored deliveries."""
         effective = set()
         for pid, before, input in steps:
             step = None if input is START else semantics.step(pid, before, input)
@@ -48,40 +44,17 @@ class Usage:
                 effective.add((pid, input))
                 if step.sends:
                     self._sent.update(semantics.envelopes(pid, step.sends))
-                if isinstance(input, Deliver):
-                    self._delivered[pid, before].add(step.state)
-        offers = {(pid, semantics.inputs(pid, state)) for pid, state in self._states}
+        offers = {(pid, semantics.inputs(pid, state)) for pid, state in answers.inputs}
         self._offered = {self._group_of(pid, input) for pid, inputs in offers for input in inputs}
         """The groups of inputs that some state offers."""
         self._effective = {self._group_of(pid, input) for pid, input in effective}
         """The groups of inputs and messages that had an effect."""
         self._offered |= {self._group_of(0, name) for name in unused_actions(answers.actions)}
 
-    def unused(self, skips_deliveries: bool) -> tuple[Unused, ...]:
-        """Return the groups without any effect.
-
-        `skips_deliveries` is true in subsumption mode, which skips a delivery that has the same effect as another one.
-        A group is then not reported if one of its messages may have been skipped.
-        """
-        by_group: dict[ValueGroup, list[Envelope]] = {group: [] for group in self._offered}
-        for envelope in self._sent:
-            group = self._group_of(envelope.to, Deliver(envelope.sender, envelope.message))
-            by_group.setdefault(group, []).append(envelope)
-        return tuple(
-            Unused(*group)
-            for group in sorted(by_group.keys() - self._effective)
-            if not (skips_deliveries and any(map(self._may_be_skipped, by_group[group])))
-        )
-
-    def _may_be_skipped(self, envelope: Envelope) -> bool:
-        """Return whether a message has an effect that subsumption mode may have left to another message."""
-        to, sender, message = envelope
-        for before in (state for pid, state in self._states if pid == to):
-            step = execute_step(self._processes[to], before, Deliver(sender, message))
-            known = {before, *self._delivered.get((to, before), ())}
-            if isinstance(step, Step) and has_effect(before, step) and step.state in known:
-                return True
-        return False
+    def unused(self) -> tuple[Unused, ...]:
+        """Return the groups without any effect."""
+        sent = {self._group_of(to, Deliver(sender, message)) for to, sender, message in self._sent}
+        return tuple(Unused(*group) for group in sorted((self._offered | sent) - self._effective))
 
     def _group_of(self, pid: int, input: Value) -> ValueGroup:
         process = type(self._processes[pid]).__name__

@@ -1,7 +1,7 @@
 """The BFS: visits every state, breadth first, in compiled code, on all cores.
 
 A state is a pair of numbers: its vector and its network. Each of these is stored once (tree compression, as in
-SPIN's COLLAPSE and in LTSmin). `kernels` explains the details, and `tables.search` processes each batch of states.
+SPIN's COLLAPSE and in LTSmin). `kernels` explains the details, and `batches` how threads share the work.
 
 There is no separate queue. Each shard lists its states in the order of their discovery, so a level is a range in each
 list. `levels[d][shard]` is where the states of depth d start. With two shards:
@@ -14,15 +14,21 @@ States have no pointers to their parents either, which saves memory in every sea
 afterwards, by expanding the earlier levels again.
 """
 
-from collections.abc import Callable, Iterator
+import logging
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import closing
 from copy import copy
 from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.budget import Limit, LimitKind
+from raftproof.budget import Budget, Limit, LimitKind
+from raftproof.engine.audit.determinism import Answers
+from raftproof.engine.audit.growth import GrowthDetector
+from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.bfs import kernels
+from raftproof.engine.bfs.batches import CHUNKS, Chunk, Threads, count_stuck
 from raftproof.engine.bfs.inboxes import Choices, Inboxes
 from raftproof.engine.bfs.kernels import (
     BLOCK,
@@ -34,13 +40,24 @@ from raftproof.engine.bfs.kernels import (
     BfsTables,
 )
 from raftproof.engine.bfs.shards import Shard
-from raftproof.engine.result import Event, GlobalState
-from raftproof.engine.semantics import may_lose
-from raftproof.engine.tables.kernels import SUCCESSOR_COUNT
-from raftproof.engine.tables.misses import new_misses
-from raftproof.engine.tables.search import CHUNKS, Chunk, CompiledSearch
-from raftproof.engine.tables.transitions import BrokenStepError
-from raftproof.model import System
+from raftproof.engine.counterexamples import counterexample
+from raftproof.engine.jit.cache import claim_first_use
+from raftproof.engine.jit.kernel import interpreting
+from raftproof.engine.monitor import Monitor
+from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.result import Counterexample, Event, GlobalState
+from raftproof.engine.semantics import Semantics, may_lose
+from raftproof.engine.shrinking import shrink_behaviour
+from raftproof.engine.symmetry import Symmetry
+from raftproof.engine.tables.evaluator import VectorEvaluator
+from raftproof.engine.tables.kernels import OVERFLOWED, SUCCESSOR_COUNT
+from raftproof.engine.tables.miss_kernels import DEFERRED_COUNT
+from raftproof.engine.tables.misses import deferred_items, new_misses
+from raftproof.engine.tables.transitions import BrokenStepError, Tables
+from raftproof.engine.tables.vectors import Vectors
+from raftproof.model import Property, System, Value
+
+ANNOUNCEMENT = "compiling bfs mode; this happens only once on each machine"
 
 SHARDS = 8
 """A power of two: the shard of a state is the lowest bits of a hash."""
@@ -56,17 +73,42 @@ class StateId(NamedTuple):
     """Its position in the shard. It changes once, when its level is sorted."""
 
 
-class BfsSearch(CompiledSearch[BfsSuccessors]):
+class BfsSearch:
     """The `Engine` of the mode "bfs", without `recoverable` properties; `recovery` adds these."""
 
-    mode = "bfs"
-
-    def _prepare(self, system: System) -> None:
-        self._inboxes = Inboxes(system.network, self.tables)
-        self._choices = Choices(may_lose(system), self.tables, self._inboxes)
-        self._outputs = [self._new_output(STATES_PER_CHUNK * 16) for _ in range(CHUNKS)]
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
+        self.semantics = Semantics(system)
+        self.monitor = Monitor(properties)
+        self.symmetry = Symmetry(system, options.symmetry, self.monitor.steps_tell_names_apart)
+        self.limits = options.limits
+        self.budget = Budget(options.limits, options.progress)
+        self.growth = GrowthDetector(self.semantics, options.limits)
+        self.tables = Tables(self.semantics, self.symmetry, self.monitor)
+        self.vectors = Vectors(self.tables)
+        self.stuck = 0
+        self.limit: Limit | None = None
+        self.visited_all = False
+        self.counterexample: Counterexample | None = None
+        self.inconclusive_reason: str | None = None
+        self._processes = len(system.processes)
+        self._evaluator = VectorEvaluator(self.tables, self.monitor)
+        self._threads = Threads(options.workers)
         self._evaluated = 0  # the properties have seen the vectors below this number
-        self._forget_states()
+        with interpreting():  # nothing is compiled before `run` has announced it
+            self._inboxes = Inboxes(system.network, self.tables)
+            self._choices = Choices(may_lose(system), self.tables, self._inboxes)
+            self._outputs = [self._new_output(STATES_PER_CHUNK * 16) for _ in range(CHUNKS)]  # all batches reuse them
+            self._forget_states()
+
+    def run(self) -> None:
+        """Explore until everything is visited, a property is violated, or a limit is reached.
+
+        After KeyboardInterrupt, LimitError or MemoryError, the results so far can still be read.
+        """
+        if claim_first_use() and not self.budget.note(ANNOUNCEMENT):
+            logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
+        with closing(self._threads):
+            self._search()
 
     def _forget_states(self) -> None:
         self.shards = [Shard(self._processes, self.budget.afford) for _ in range(SHARDS)]
@@ -74,7 +116,32 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
         self.transitions = 0
         self.depth = 0
 
-    # Statistics
+    # Results; `Engine` documents them
+
+    @property
+    def local_vectors(self) -> int:
+        return int(self.vectors.orbit_sizes.sum())
+
+    @property
+    def uses_symmetry(self) -> bool:
+        return self.symmetry.is_used
+
+    @property
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.tables.monitor.evaluated_steps
+
+    @property
+    def warning(self) -> str | None:
+        return self.growth.warning
+
+    def fingerprints(self) -> bytes:
+        return self.vectors.fingerprints()
+
+    def verify_symmetry(self) -> None:
+        verify_symmetric(self.semantics, self.symmetry, self.answers())
+
+    def answers(self) -> Answers:
+        return self.tables.calls()
 
     @property
     def states(self) -> int:
@@ -104,9 +171,11 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
     # Levels
 
     def _search(self) -> None:
-        vector = self._initial_vector()
-        network = self._inboxes.network_with(self._initial_messages())
-        # Every permutation leaves the initial state unchanged; `_initial_vector` has verified that.
+        initial = self.semantics.initial()
+        self.symmetry.verify_initial(initial)  # so every permutation leaves the initial state unchanged
+        nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
+        vector = self.vectors.number([*nodes, self.tables.ghost(initial.ghost)])
+        network = self._inboxes.network_with(list(map(self.tables.message, self.semantics.initial_messages)))
         kernels.write_initial(vector, network, len(self.symmetry.permutations), self._outputs[0])
         self._absorb(self._outputs[:1])
         self._evaluate_new_vectors()
@@ -165,7 +234,26 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
 
     # One batch
 
-    def _expander(self) -> Callable[[Chunk, BfsSuccessors], None]:
+    def _explore_batch(self, batch: list[Chunk]) -> None:
+        """Expand, absorb and resolve, until every state of the batch is expanded or there is a counterexample."""
+        self.tables.depth = self.depth + 1
+        while batch and not self.counterexample:
+            outputs = self.expand(batch)
+            deferred = []
+            for chunk, output in zip(batch, outputs, strict=True):
+                self.transitions += int(output.counts[SUCCESSOR_COUNT])
+                self.stuck += count_stuck(chunk, output)
+                if output.misses.counts[DEFERRED_COUNT]:
+                    deferred.append(Chunk(chunk.shard, deferred_items(output.misses)))
+            self._absorb(outputs)
+            try:
+                self.tables.resolve(output.misses for output in outputs)
+            except BrokenStepError as error:
+                self._report_broken_step(error, deferred)
+            batch = deferred
+
+    def expand(self, batch: list[Chunk]) -> list[BfsSuccessors]:
+        """Return the successors of each chunk. The next call overwrites them."""
         tables = BfsTables(
             local=self.tables.arrays(),
             inboxes=self._inboxes.arrays(),
@@ -173,11 +261,19 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
             vectors=self.vectors.arrays(),
         )
 
-        def expand(chunk: Chunk, output: BfsSuccessors) -> None:
+        def expand_chunk(number: int) -> None:
+            chunk = batch[number]
             shard = self.shards[chunk.shard].arrays()
-            kernels.expand_states(shard.states, shard.networks, chunk.shard, chunk.states, tables, output)
+            while True:
+                output = self._outputs[number]
+                kernels.expand_states(shard.states, shard.networks, chunk.shard, chunk.states, tables, output)
+                if not output.counts[OVERFLOWED]:
+                    return
+                # A kernel cannot grow its buffer. Expanding changes no table, so it can simply start again.
+                self._outputs[number] = self._new_output(2 * len(output.sources))
 
-        return expand
+        self._threads.map(expand_chunk, range(len(batch)), states=sum(len(chunk.states) for chunk in batch))
+        return self._outputs[: len(batch)]
 
     def _sort_level(self) -> None:
         """States with the same vector read the same table entries, so sorting them helps the processor's cache."""
@@ -252,6 +348,21 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
         events, last = self.path_to(target, depth)
         longer = [[*events, successor.event] for successor in self.semantics.successors(last)]
         self._report(name, [events, *longer])
+
+    def _report(self, name: str, candidates: Iterable[list[Event]]) -> None:
+        """Shrink the first candidate that violates a property, and record it as the counterexample.
+
+        The search knows its states only up to symmetry, and the property may be violated under other names only. So
+        each candidate is tried under every permutation.
+        """
+        for events in candidates:
+            for permutation in self.symmetry.permutations:
+                permuted = [self.symmetry.event(event, permutation) for event in events]
+                shrunk = shrink_behaviour(self.semantics, self.monitor.properties, name, permuted)
+                if shrunk is not None:
+                    self.counterexample = counterexample(self.semantics, name, shrunk)
+                    return
+        raise RuntimeError(f"the behaviour found to violate {name!r} does not: this is a bug in the checker")
 
     # Paths
 

@@ -34,13 +34,13 @@ def _source_digest() -> str:
     return hashlib.sha256(b"\0".join([version("numba").encode(), *sources])).hexdigest()[:16]
 
 
-def claim_first_use(mode: str) -> bool:
-    """Return whether this is the first search of a mode with this cache. Of several processes, only one gets True."""
+def claim_first_use() -> bool:
+    """Return whether this is the first search with this cache. Of several processes, only one gets True."""
     directory = cache_directory()
     if directory is None:
         return True
     try:
-        (directory / f"{mode}.used").touch(exist_ok=False)
+        (directory / "bfs.used").touch(exist_ok=False)
     except OSError:
         return False
     return True

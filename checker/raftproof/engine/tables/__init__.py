@@ -1,4 +1,4 @@
-"""The model as tables of numbers, which the bfs, subsumption and abstraction searches share.
+"""The model as tables of numbers, on which bfs mode runs. Abstraction mode numbers its values in the same way.
 
 A model is Python code, and calling it is slow. But a search of millions of global states meets few distinct states of
 one process. So each function of the model is called once for each argument, every value gets a number, and the search
@@ -25,12 +25,12 @@ For example, process 0 sends "ping" to process 1:
 The tables are filled on demand. A kernel that finds no entry records a *cache miss*, Python computes the entry, and the
 kernel tries again; see `miss_kernels`.
 
-Two conventions hold here and in the packages `bfs` and `subsumption`:
+Two conventions hold here and in the package `bfs`:
 
 - Two numbers that form one key are packed into an int64, as `(high << 32) | low`.
 - A kernel cannot allocate. So each table is a Python class that owns and grows the arrays, and a record `...Arrays`
   that lends them to kernels. The fields of a record cannot change, so its counters are the items of an array `counts`,
   with named positions. A kernel that runs out of room returns how far it got; its caller grows the table and resumes.
 
-Read `transitions` first, then `miss_kernels`, `kernels` and `search`.
+Read `transitions` first, then `miss_kernels` and `kernels`.
 """

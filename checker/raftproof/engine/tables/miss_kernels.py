@@ -24,11 +24,10 @@ MISS_INPUTS = 0  # node: the steps of its inputs
 MISS_DELIVERY = 1  # (node << 32) | message: the step that delivers the message
 MISS_GHOST = 2  # (ghost << 32) | label: the next ghost
 MISS_OUTCOME = 3  # step: the next node and the sent messages, after the properties have seen the step
-MISS_INBOX = 4  # an operation on an inbox: the resulting inbox (BFS)
-MISS_CHOICES = 5  # (node << 32) | inbox: everything that the process can do (BFS)
+MISS_INBOX = 4  # an operation on an inbox: the resulting inbox
+MISS_CHOICES = 5  # (node << 32) | inbox: everything that the process can do
 MISS_MOVE = 6  # (vector << 32) | step: the next vector
-MISS_CLOSURE = 7  # (node << 32) | class of ghosts: the messages that are irrelevant to the node (subsumption search)
-MISS_KINDS = 8
+MISS_KINDS = 7
 
 # Columns of `CacheMisses.missed`.
 MISS_KIND = 0

@@ -121,18 +121,15 @@ class Tables:
         self._inputs: list[Value] = []
         self._sends = Column()
         self._raising: set[int] = set()  # each is a violation as soon as the constraint allows it
-        self.state_changes = 0  # the number of outcomes in which the node changes
 
         # By ghost, and by label.
         self._constraint = semantics.system.constraint
         self.ghosts: Interner[Value] = Interner()
         self.permuted_ghosts = Column(permutation_count)
         self.next_ghosts = IntegerMap()
-        self.ghost_changes = 0  # the number of entries of `next_ghosts` in which the ghost changes
         self.labels: Interner[Value] = ExactInterner()
         self._examples: list[int] = []  # label -> its first step, which the constraint sees in place of all
         self._probed_labels: dict[int, list[Value | None]] = {}  # example -> its label under each probe
-        self._allowed: dict[tuple[int, int], bool] = {}  # the results of `allows`
 
     @property
     def local_transitions(self) -> int:
@@ -392,8 +389,6 @@ class Tables:
             if self._observe(permuted, example, probe) != expected:
                 self._refuse_constraint(self.executed(example))
         self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
-        if after not in (None, before):
-            self.ghost_changes += 1
 
     def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
         """Show a step to the constraint, permuted by `_probes[probe]`; return the next ghost, None if forbidden."""
@@ -411,37 +406,6 @@ class Tables:
             f"the constraint distinguishes process {executed.pid} from the others after {executed.input!r}"
         )
 
-    def allows(self, ghost: int, label: int) -> bool:
-        """Return whether the constraint would allow a label under a ghost, without numbering the next ghost.
-
-        The two may never meet in a real behaviour. So if the constraint raises for them, the step counts as allowed.
-        """
-        key = (ghost, label)
-        if key not in self._allowed:
-            try:
-                self._allowed[key] = self._observe(self.ghosts.values[ghost], self._examples[label], 0) is not None
-            except MemoryError:
-                raise
-            except Exception:
-                self._allowed[key] = True
-        return self._allowed[key]
-
-    def permuted_labels(self, labels: Iterable[int]) -> Array:
-        """Return a table [label, permutation] -> label. Only these labels are filled in; all else is NO_LABEL."""
-        permutation_count = len(self.symmetry.permutations)
-        table = np.full((len(self.labels), permutation_count), NO_LABEL, np.int32)
-        for label in labels:
-            assert isinstance(self._constraint, LabelledConstraint)
-            table[label, 0] = label
-            example = self._examples[label]
-            if example in self._raising:
-                continue
-            _, _, input, result = self.executed(example)
-            for permutation in range(1, permutation_count):
-                permuted = self._verify_permuted(int(self.befores.array[example]), input, result, permutation)
-                table[label, permutation] = self.labels.find(self._constraint.label(*permuted))
-        return table
-
     # Stage 3: outcomes
 
     def _compute_outcome(self, step: int) -> None:
@@ -449,11 +413,9 @@ class Tables:
         broken = RAISED if step in self._raising else self._broken_property(step)
         if broken is not None:
             raise BrokenStepError(broken, self.node(executed.pid, executed.before), executed.input)
-        pid, before, _, result = executed
+        pid, _, _, result = executed
         sends = [self.message(envelope) for envelope in self.semantics.envelopes(pid, result.sends)]
         after = self.node(pid, result.state)
-        if result.state != before:
-            self.state_changes += 1
         row = self.step_rows.array[step]
         row[AFTER] = after
         row[FIRST_SEND] = self._sends.count

@@ -339,7 +339,8 @@ def nobody_leads(start: Start, p: Server) -> Term:
 
 @RANDOMIZED_TIMEOUTS
 def nothing_is_in_flight(start: Start, k: Step) -> Term:
-    """Except for forwarded requests. And no server still hears an earlier leader."""
+    """During an undisturbed election, live servers receive no older messages except forwarded requests, and none still
+    hears an earlier leader."""
     is_new = implies(gets(k, core.Message), any_of(source(k) >= start, gets(k, Forwarded)))
     has_heard = any_of(step(k).before.leads, next_leader_message.is_before(start, actor(k), k))
     is_fresh = all_of(is_new, implies(all_of(gets(k, core.VoteRequest), step(k).hears_leader), has_heard))

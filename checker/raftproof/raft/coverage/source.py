@@ -14,9 +14,7 @@ from contextlib import contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, NamedTuple
-
-import coverage
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raftimpl.core import flow, members, raft
 from raftimpl.core.raft import Raft
@@ -26,6 +24,9 @@ from raftproof.model import Property, Step, sometimes
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.situations import situations_of
 from raftproof.raft.process import ModelNode, RaftProcess
+
+if TYPE_CHECKING:
+    import coverage
 
 DIFFERS = "A step differs from Raft's"
 
@@ -199,7 +200,9 @@ def source_files(variant: type[Raft]) -> dict[str, str]:
 
 
 @contextmanager
-def new_measurement(files: Iterable[str], *excluded: str) -> Iterator[coverage.Coverage]:
+def new_measurement(files: Iterable[str], *excluded: str) -> Iterator["coverage.Coverage"]:
+    import coverage  # most commands that import this module measure nothing
+
     patterns = [re.sub(r"[\[\]*]", "?", file) for file in files]
     measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=patterns)
     measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer", "no-sysmon"])
@@ -210,9 +213,14 @@ def new_measurement(files: Iterable[str], *excluded: str) -> Iterator[coverage.C
         measurement.get_data().close(force=True)  # an SQLite database in memory
 
 
+def options_leading_to(words: str) -> str:
+    """Return the options of a check that executes a part of the source; "" if the words suggest none."""
+    return next((options for pattern, options in OPTIONS.items() if re.search(pattern, words.lower())), "")
+
+
 def options_for(words: str, bounds: Bounds | None) -> str:
     """Return the options for a part of the source that the bounds lack."""
-    options = next((each for pattern, each in OPTIONS.items() if re.search(pattern, words.lower())), "")
+    options = options_leading_to(words)
     if bounds is None:
         return ""
     lacking = []

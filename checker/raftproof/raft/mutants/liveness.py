@@ -8,13 +8,13 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import ONLY_LIVENESS, mutant
 from raftspec import properties
 
-# Availability: a majority can never commit a write again
+# A majority can never commit a write again
 
 PRE_VOTE = Bounds(terms=2, writes=0, pre_vote=True)
 
 
 @mutant(
-    properties.AVAILABILITY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=ONLY_LIVENESS
+    properties.RECOVERY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=ONLY_LIVENESS
 )
 class PreVoteKeepsTerm(Raft):
     """Servers do not learn newer terms during PreVote, so two servers can refuse each other's pre-votes forever."""
@@ -28,7 +28,7 @@ class PreVoteKeepsTerm(Raft):
         return core.Step(state, (response,) if is_granted else ())
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_LIVENESS)
+@mutant(properties.RECOVERY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_LIVENESS)
 class PreVoteInOldTerm(Raft):
     """A server stays in its old term when a PreVote message shows that the sender is already in a newer term."""
 
@@ -38,7 +38,7 @@ class PreVoteInOldTerm(Raft):
         return core.Step(state) if is_ignored else super().handle_message(state, input)
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=ONLY_LIVENESS)
+@mutant(properties.RECOVERY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=ONLY_LIVENESS)
 class StaysWithDeadLeader(Raft):
     """A server never forgets a failed leader, and so refuses pre-votes forever."""
 
@@ -50,7 +50,7 @@ class StaysWithDeadLeader(Raft):
         return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else core.Step(state)
 
 
-@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, writes=0), "RaftOS #30", invisible=ONLY_LIVENESS)
+@mutant(properties.LIVENESS, Bounds(servers=2, terms=2, writes=0), "RaftOS #30", invisible=ONLY_LIVENESS)
 class CommitScanStops(Raft):
     """A leader never commits anything if its first uncommitted entry is from an earlier term."""
 
@@ -60,7 +60,7 @@ class CommitScanStops(Raft):
 
 
 @mutant(
-    properties.AVAILABILITY,
+    properties.RECOVERY,
     Bounds(servers=2, terms=1, writes=0, changes=2, spares=1, learners=True),
     "raft-rs #57, etcd PR #10998",
     invisible=ONLY_LIVENESS,
@@ -78,7 +78,7 @@ LOST_PROMOTION = Bounds(
 )
 
 
-@mutant(properties.AVAILABILITY, LOST_PROMOTION, "an earlier version of this implementation", invisible=ONLY_LIVENESS)
+@mutant(properties.RECOVERY, LOST_PROMOTION, "an earlier version of this implementation", invisible=ONLY_LIVENESS)
 class LearnerNeverCampaigns(Raft):
     """A learner whose promotion is pending can block every other candidate, but never starts an election itself."""
 
@@ -87,7 +87,7 @@ class LearnerNeverCampaigns(Raft):
 
 
 @mutant(
-    properties.AVAILABILITY,
+    properties.LIVENESS,
     Bounds(servers=1, terms=2, writes=0, changes=2, spares=1, crashes=1),
     "an earlier version of this implementation",
     invisible=ONLY_LIVENESS,

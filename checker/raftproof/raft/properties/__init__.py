@@ -4,11 +4,9 @@
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
 - `derived_state`: a server derives the same configuration from its log as it would after a restart.
-- `liveness`, `availability`: the cluster can recover from every state. They are slow, and checked only on request.
-- `recovery`: with the real timers, the cluster does recover, even while a fault lasts. This is also checked only on
-  request.
-- `stuck_runs`, `failed_recovery`, `changed_rules`: the explanation of a run that does not recover.
 - `reachability`: situations that a check must reach.
+
+The properties that are checked only on request are in `raftproof.raft.liveness`.
 """
 
 from raftimpl.core.raft import Raft
@@ -16,13 +14,12 @@ from raftproof.errors import unknown_name
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.properties.availability import availability_property
+from raftproof.raft.liveness.recovery import RecoveryMonitor
+from raftproof.raft.liveness.synchrony import liveness_property
 from raftproof.raft.properties.contract import contract_properties
 from raftproof.raft.properties.derived_state import derived_state_property
 from raftproof.raft.properties.invariants import CORE_INVARIANTS, STATE_INVARIANTS, acknowledged_writes_are_never_lost
-from raftproof.raft.properties.liveness import liveness_property
 from raftproof.raft.properties.reachability import REACHABILITY, reachability_of_changes
-from raftproof.raft.properties.recovery import RecoveryMonitor
 from raftproof.raft.properties.refinement import refines
 from raftspec import properties
 
@@ -69,12 +66,12 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return the properties that need a run or a search from every state. They suit only small bounds.
+    """Return the properties that need a run from every state. They suit only small bounds.
 
     In those runs, the links of `bounds.cut` heal and any server may campaign: see `continuations`.
     """
     recovery = RecoveryMonitor(bounds, variant).as_property()
-    return liveness_property(bounds, variant), availability_property(bounds, variant), recovery
+    return liveness_property(bounds, variant), recovery
 
 
 def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:

@@ -29,8 +29,8 @@ from raftproof.engine.semantics import describe
 from raftproof.model import Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.liveness.changed_rules import outcome_of
 from raftproof.raft.process import sends_of
-from raftproof.raft.properties.changed_rules import outcome_of
 from raftproof.raft.rounds import MAX_TIMEOUTS
 from raftproof.wording import listed
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG

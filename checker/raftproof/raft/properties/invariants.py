@@ -18,7 +18,8 @@ from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import NOT_OF_THE_CORE, ModelInput, ModelNode, members_in
-from raftproof.raft.properties.views import (
+from raftproof.raft.system import Committed, Election, ModelRead
+from raftproof.raft.views import (
     LeaderView,
     applied,
     entries_committed,
@@ -27,7 +28,6 @@ from raftproof.raft.properties.views import (
     log_of,
     nothing,
 )
-from raftproof.raft.system import Committed, Election, ModelRead
 from raftspec import properties
 from raftspec.quorum import majority
 

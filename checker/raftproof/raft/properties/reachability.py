@@ -13,7 +13,7 @@ from raftproof.model import Network, Property, Scope, sometimes
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import Crash, ModelNode, is_delivery
-from raftproof.raft.properties.views import (
+from raftproof.raft.views import (
     applied,
     entries_committed,
     is_leader,

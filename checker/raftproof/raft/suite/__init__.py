@@ -1,6 +1,7 @@
 """The default suite of `raftproof check`: `explorations` defines it, `runs` executes it, and `results` sums it up.
 
-`sampling` has the random runs for changed rules.
+`selection` finds explorations by name.
+For changed rules, `ordering` moves the relevant explorations to the front, and `sampling` adds random runs.
 """
 
 from raftproof.raft.suite.explorations import BY_HAND, SAMPLED, SUITE, Exploration

@@ -12,8 +12,8 @@ contract.
 
 Fixed candidates and cut links keep a search small, but they hide the bugs that nobody expected. An exploration that is
 marked `unrestricted()` drops them, because the term-by-term search can afford that. The other explorations need these
-restrictions for reads, forwarding, liveness or availability, which that search does not cover, or because they would
-take too long.
+restrictions for reads, forwarding or liveness, which that search does not cover, or because they would take
+too long.
 
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """
@@ -28,11 +28,10 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.features import MIN_SERVERS, PAIRS, Feature
 from raftproof.raft.coverage.situations import LARGE_CLUSTERS
 from raftproof.raft.coverage.tours import TOURS
+from raftproof.raft.liveness.recovery import RECOVERY
+from raftproof.raft.liveness.synchrony import LIVENESS
 from raftproof.raft.properties import raft_properties
-from raftproof.raft.properties.availability import AVAILABILITY
-from raftproof.raft.properties.liveness import LIVENESS
 from raftproof.raft.properties.reachability import may_install_snapshots
-from raftproof.raft.properties.recovery import RECOVERY
 
 
 class Exploration(NamedTuple):
@@ -124,7 +123,6 @@ BY_HAND = (
         Bounds(servers=9, terms=1, writes=0, candidates=S0_LEADS, cut=((0, 5), (0, 6), (0, 7), (0, 8))),
         also=(LIVENESS,),
     ),
-    Exploration("availability", Bounds(servers=4, terms=1, writes=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
     Exploration("crash points", Bounds(terms=1, writes=0, crashes=1, crash_points=True)),
     Exploration("liveness", Bounds(writes=0, candidates={2: 1}), also=(LIVENESS,)),
     Exploration(
@@ -146,7 +144,7 @@ BY_HAND = (
         "learners",
         Bounds(servers=2, terms=1, writes=0, changes=2, spares=1, learners=True, candidates=S0_LEADS),
         ("A leader removes itself", "A server is replaced"),
-        also=(LIVENESS, AVAILABILITY),
+        also=(LIVENESS,),
     ),
     Exploration(
         "flow control",
@@ -158,13 +156,13 @@ BY_HAND = (
         "joint consensus",
         Bounds(servers=1, terms=1, writes=0, changes=2, spares=1, joint=True, learners=True, crashes=1),
         ("Joint consensus ends",),
-        also=(LIVENESS, AVAILABILITY),
+        also=(LIVENESS,),
     ),
     Exploration(
         "joint snapshots and reads",
         Bounds(servers=2, terms=1, writes=0, changes=1, joint=True, compactions=1, reads=1, candidates=S0_LEADS),
     ),
-    Exploration("PreVote", Bounds(writes=0, pre_vote=True, candidates=S0_THEN_S1), also=(LIVENESS, AVAILABILITY)),
+    Exploration("PreVote", Bounds(writes=0, pre_vote=True, candidates=S0_THEN_S1), also=(LIVENESS, RECOVERY)),
     Exploration(
         "PreVote with four", Bounds(servers=4, writes=0, pre_vote=True, candidates={1: 0, 2: 0})
     ).unrestricted(),
@@ -204,7 +202,7 @@ BY_HAND = (
     Exploration(
         "a removal and a restart",
         Bounds(servers=1, writes=0, changes=2, spares=1, crashes=1),
-        also=(LIVENESS, AVAILABILITY),
+        also=(LIVENESS,),
     ),
     Exploration(
         "learners and snapshots",
@@ -221,7 +219,7 @@ BY_HAND = (
         Bounds(terms=1, writes=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
         ("A suffix survives an installed snapshot",),
     ).unrestricted(),
-    Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY, RECOVERY)),
+    Exploration("a promotion is undone", PROMOTION, also=(RECOVERY,)),
     Exploration(
         "a learner leads",
         replace(PROMOTION, terms=4, candidates={1: 0, 2: 1, 3: 0, 4: 3}),
@@ -236,7 +234,7 @@ BY_HAND = (
     Exploration(
         "members and PreVote",
         Bounds(servers=2, writes=0, changes=1, spares=1, pre_vote=True, quorum_timeouts=1, candidates=S0_THEN_S1),
-        also=(AVAILABILITY,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "members and transfer",
@@ -306,12 +304,11 @@ def for_writes_among(servers: int) -> Exploration:
 ONE_ELECTION = Bounds(terms=1, writes=0, candidates=S0_LEADS)
 
 WITH_TIMERS = (
-    Exploration("timers", replace(ONE_ELECTION, terms=2, pre_vote=True, candidates=S0_THEN_S1), also=(RECOVERY,)),
     Exploration("timers without PreVote", ONE_ELECTION, also=(RECOVERY,)),
     Exploration("timers of five", replace(ONE_ELECTION, servers=5, pre_vote=True), also=(RECOVERY,)),
     Exploration("timers and snapshots", replace(ONE_ELECTION, servers=4, compactions=1), also=(RECOVERY,)),
 )
-"""Lasting faults with fixed members. Learners and pending changes come from `TIMED_TOURS` and from `PROMOTION`."""
+"""Lasting faults with fixed members, like "PreVote". Learners and changes come from `TIMED_TOURS` and `PROMOTION`."""
 
 TIMED_TOURS = ("outgoing leader", "leading learner", "competing changes")
 
@@ -320,7 +317,7 @@ def for_tour(name: str) -> Exploration:
     return Exploration(f"tour: {name}", TOURS[name].bounds, also=(RECOVERY,) if name in TIMED_TOURS else (), tour=name)
 
 
-QUICK = 11
+QUICK = 10
 """The first explorations by hand find the common bugs, with shorter counterexamples than a tour."""
 
 SUITE = (

@@ -2,16 +2,18 @@
 
 import gc
 import signal
-from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import asdict, replace
-from typing import Any, NamedTuple, Protocol
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from itertools import pairwise
+from typing import Any, NamedTuple
 
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
 from raftproof.engine import Mode, Result
-from raftproof.engine.case_split import MIN_CASE_BYTES, Case
+from raftproof.engine.case_split import MIN_CASE_BYTES
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.result import Arc
-from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.check.deviations import kind_of_deviation
+from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.coverage.source import DIFFERS, coverage_of
 from raftproof.raft.rules import code_of, variant_named
 from raftproof.raft.suite.explorations import Exploration
@@ -26,19 +28,18 @@ GRACE_S = 5
 
 MAX_ALARM_S = 10**8
 
+WAVE_ENDS = (2, 10)
+"""For changed rules, the suite waits for this many explorations, so that the later ones can skip their deviations.
 
-class Checkable(Protocol):
-    """An exploration as plain values, for a worker."""
-
-    def check(self, case: Case, **options: Any) -> Result:
-        """Explore; `options` are the limits and the workers of `raftproof.check`."""
+Fixed waves keep the result independent of which worker is faster.
+"""
 
 
 class SuiteTask(NamedTuple):
     """An exploration of the suite, for a worker."""
 
     position: int
-    problem: Checkable
+    problem: RaftCheck
     limits: SearchLimits
 
 
@@ -64,72 +65,101 @@ def run_suite(
     symmetry: bool = True,
     limits: SearchLimits | None = None,
 ) -> Iterator[tuple[Exploration, Result | None]]:
-    """Explore our own Raft, or other rules: see `run_explorations`.
-
-    `only` has the names of the properties to check, by default all.
-    """
-    must_differ = variant is not None
-    # Coverage executes each step a second time, under a tracer. Once no gap is left, that can add nothing.
-    has_gaps = True
-    arcs: set[Arc] = set()
-
-    def problem_of(part: Exploration) -> Checkable:
-        names = [name for name in part.properties if name in only or not only]
-        if part.seeds:  # they cannot make up for changed rules that no exploration has executed
-            return SampledCheck(part.bounds, variant, tuple(names), None, False, code_of(variant), seeds=part.seeds)
-        names += [*part.must_reach, DIFFERS] if must_differ else part.must_reach
-        problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant), has_gaps, part.tour)
-        if problem.goes_by_terms:
-            return replace(problem, fallback=part.fallback)
-        return replace(problem, bounds=part.restricted().bounds)
-
-    # A new process must import everything. But own rules may change global variables, and limits are per process.
-    in_new_process = variant is not None or limits not in (None, SearchLimits())
-    for part, result in run_explorations(suite, tasks, problem_of, limits, in_new_process):
-        if result and any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties):
-            must_differ = False
-        if result and has_gaps and not result.arcs <= arcs:
-            arcs |= result.arcs
-            has_gaps = bool(coverage_of(arcs, variant_named(variant)).gaps)
-        yield part, result
-
-
-def run_explorations(
-    suite: Sequence[Exploration],
-    tasks: Tasks,
-    problem_of: Callable[[Exploration], Checkable],
-    limits: SearchLimits | None,
-    in_new_process: bool = True,
-) -> Iterator[tuple[Exploration, Result | None]]:
-    """Yield each exploration as it ends, with its result; None if its worker died.
+    """Explore our own Raft or other rules, and yield each exploration as it ends; with None if its worker died.
 
     After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
-    The limits of time and memory are for the whole suite.
+
+    Args:
+        suite: The explorations, in the order in which they start.
+        tasks: The workers.
+        variant: The name of the changed rules, if any.
+        only: The names of the properties to check, by default all.
+        mode: The search that the user has chosen, if any.
+        symmetry: Whether to use symmetry reduction.
+        limits: The limits of time and memory are for the whole suite, and the others for each exploration.
     """
     limits = limits or SearchLimits()
-    width = min(tasks.width, len(suite))
+    # A new process must import everything. But own rules may change global variables, and limits are per process.
+    in_new_process = variant is not None or limits != SearchLimits()
+    width, budget = share_limits(limits, tasks, len(suite))
+    run = SuiteRun(variant, only, mode, symmetry)
+    ends = (*WAVE_ENDS, len(suite)) if variant else (len(suite),)
+    for start, end in pairwise((0, *ends)):
+        awaited = set(range(start, min(end, len(suite))))
+        known = tuple(sorted(run.deviations))
+        waiting = (
+            SuiteTask(position, run.problem_of(suite[position], known), budget.remaining_limits())
+            for position in sorted(awaited)
+            if position in awaited
+        )
+        is_over = False
+        for task, found in tasks.completed(run_task, waiting, width, in_new_process):
+            result = with_given_time_limit(found, limits)
+            if task.position in awaited:
+                run.learn_from(result)
+                yield suite[task.position], result
+            awaited.discard(task.position)
+            if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
+                awaited -= set(range(task.position, end))
+                is_over = True
+            if not awaited:
+                break
+        if is_over:
+            return
+
+
+def share_limits(limits: SearchLimits, tasks: Tasks, explorations: int) -> tuple[int, Budget]:
+    """Return how many explorations may run at a time, and a budget with the limits of each."""
+    width = min(tasks.width, explorations)
     memory = limits.max_memory or default_memory()
     if tasks.shares_memory and memory:
         width = max(1, min(width, memory // MIN_CASE_BYTES))
         limits = replace(limits, max_memory=memory // width)
-    budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
-    awaited = set(range(len(suite)))
-    waiting = (
-        SuiteTask(position, problem_of(part), budget.remaining_limits())
-        for position, part in enumerate(suite)
-        if position in awaited
-    )
-    for task, found in tasks.completed(run_task, waiting, width, in_new_process):
-        # A task has only the time that was left.
-        result = (
-            replace(found, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
-            if found and found.has_reached(LimitKind.TIME)
-            else found
-        )
-        if task.position in awaited:
-            yield suite[task.position], result
-        awaited.discard(task.position)
-        if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
-            awaited -= set(range(task.position, len(suite)))
-        if not awaited:
+    return width, Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
+
+
+def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result | None:
+    """Name the user's time limit in a result. Its task had only the time that was left."""
+    if result and result.has_reached(LimitKind.TIME):
+        return replace(result, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
+    return result
+
+
+@dataclass
+class SuiteRun:
+    """Turns explorations into checks, and spares them the work that earlier ones have done.
+
+    Attributes:
+        deviations: The kinds of forbidden steps whose continuations were tried without finding a violation.
+        has_differed: Whether a step of the changed rules has differed from ours, so that the suite is not vacuous.
+        arcs: The parts of the rules that have run.
+        has_gaps: Whether some part has not. Measuring that executes each step a second time, under a tracer.
+    """
+
+    variant: str | None
+    only: Collection[str]
+    mode: Mode | None
+    symmetry: bool
+    deviations: set[str] = field(default_factory=set)
+    has_differed: bool = False
+    arcs: set[Arc] = field(default_factory=set)
+    has_gaps: bool = True
+
+    def problem_of(self, part: Exploration, known_deviations: tuple[str, ...]) -> RaftCheck:
+        names = tuple(name for name in part.properties if name in self.only or not self.only)
+        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": known_deviations}
+        if part.seeds:  # they cannot make up for changed rules that no exploration has executed
+            return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
+        names += (*part.must_reach, DIFFERS) if self.variant and not self.has_differed else part.must_reach
+        problem = RaftCheck(part.bounds, self.variant, names, self.mode, self.symmetry, **common)
+        return replace(problem, traces_code=self.has_gaps, tour=part.tour, fallback=part.fallback)
+
+    def learn_from(self, result: Result | None) -> None:
+        if result is None:
             return
+        if result.deviation:
+            self.deviations.add(kind_of_deviation(result.deviation.explanation))
+        self.has_differed |= any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties)
+        if self.has_gaps and not result.arcs <= self.arcs:
+            self.arcs |= result.arcs
+            self.has_gaps = bool(coverage_of(self.arcs, variant_named(self.variant)).gaps)

@@ -28,11 +28,11 @@ from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import ModelError, UsageError
 from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.deviations import tightened
+from raftproof.raft.check.deviations import tightened, tolerating
+from raftproof.raft.check.route import RaftCheck
+from raftproof.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
 from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
 from raftproof.raft.properties import safety
-from raftproof.raft.properties.liveness import LIVENESS, StuckError, SynchronousCluster, liveness_property
 from raftproof.raft.rounds import Group, RandomRounds, kind_of_input
 from raftproof.raft.system import raft_system
 
@@ -216,7 +216,7 @@ class SampledCheck(RaftCheck):
     def goes_by_terms(self) -> bool:
         return False
 
-    def explore(self, case: Case, **options: Any) -> Result:
+    def search(self, case: Case, **options: Any) -> Result:
         """Take the runs up to the first violation or deviation."""
         rules = self.rules()
         limits = SearchLimits(**{limit.name: options.get(limit.name) for limit in fields(SearchLimits)})
@@ -244,12 +244,12 @@ class SampledCheck(RaftCheck):
 
     def _properties_within(self, bounds: Bounds, rules: type[Raft]) -> list[Property]:
         known = (*safety(bounds, rules), liveness_property(bounds, rules))
-        return [checked for checked in known if checked.name in self.properties]
+        return [tolerating(checked, self.known_deviations) for checked in known if checked.name in self.properties]
 
     def _take_run(self, seed: int, rules: type[Raft]) -> SampledRounds:
         rng = Rng(seed)
         bounds = draw_bounds(rng)
-        monitor = Monitor([checked for checked in safety(bounds, rules) if checked.name in self.properties])
+        monitor = Monitor([checked for checked in self._properties_within(bounds, rules) if checked.name != LIVENESS])
         run = SampledRounds(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, monitor, rng)
         run.run(SynchronousCluster(bounds, bounds.raft(rules)) if LIVENESS in self.properties else None)
         gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other

@@ -11,8 +11,8 @@ from raftimpl.core import types as core
 from raftproof.raft.labels import command_text
 from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.invariants import log_matching
-from raftproof.raft.properties.views import entries_on_disk, is_leader, log_of
 from raftproof.raft.system import HistoryVariables
+from raftproof.raft.views import entries_on_disk, is_leader, log_of
 from raftproof.report.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
 from raftspec import properties
 

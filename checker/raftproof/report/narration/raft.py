@@ -23,9 +23,9 @@ from raftproof.oracle.actions import GuardViolation
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
 from raftproof.raft.labels import PER_SERVER_FIELDS
+from raftproof.raft.liveness.changed_rules import ChangedRules
+from raftproof.raft.liveness.continuations import CONTINUING_PROPERTIES, lifting_text
 from raftproof.raft.process import Crash, ExtraRequest, ModelNode, NondeterministicChoice, RaftProcess, core_input
-from raftproof.raft.properties.changed_rules import ChangedRules
-from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES, lifting_text
 from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import BoundsConstraint, HistoryVariables

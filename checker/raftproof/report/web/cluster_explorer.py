@@ -13,8 +13,8 @@ from raftproof.engine.semantics import LocalMove
 from raftproof.errors import UsageError
 from raftproof.model import Network, Property, System, Value, always
 from raftproof.raft import Bounds
-from raftproof.raft.properties.views import leadership
 from raftproof.raft.system import HistoryVariables
+from raftproof.raft.views import leadership
 from raftproof.report.narration.behaviour import ExecutedEvent
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import NarratedStep

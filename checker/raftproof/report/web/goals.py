@@ -35,7 +35,7 @@ QUICK_STATES = 50_000
 """The limit of the first BFS."""
 
 MAX_SHORTEST_STATES = 2_000_000
-"""The limit of the BFS that shortens a path of subsumption mode."""
+"""The limit of the BFS that shortens a path of abstraction mode."""
 
 MAX_STATES = 10_000_000
 MAX_MEMORY_BYTES = 4 * 2**30
@@ -118,14 +118,14 @@ def find(
 
 
 def search(system: System, never: Property, progress: Callable[[SearchProgress], None] | None) -> Result:
-    """Use bfs mode for a shortest path, and subsumption mode to find out fast whether there is any."""
+    """Use bfs mode for a shortest path, and abstraction mode to find out fast whether there is any."""
     run = partial(check, system, [never], max_memory=MAX_MEMORY_BYTES, progress=progress)
     if system.network is not Network.DUPLICATING:
         return run(mode="bfs", max_states=MAX_STATES)
     result = run(mode="bfs", max_states=QUICK_STATES)
     if not result.has_reached(LimitKind.STATES):
         return result
-    result = run(mode="subsumption", max_states=MAX_STATES)
+    result = run(mode="abstraction", max_states=MAX_STATES)
     shortest = run(mode="bfs", max_states=MAX_SHORTEST_STATES) if result.counterexample else result
     return shortest if shortest.counterexample else result
 

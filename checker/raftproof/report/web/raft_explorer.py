@@ -8,9 +8,9 @@ from raftimpl.core import types as core
 from raftproof.model import Property, System, Value
 from raftproof.model.properties import RAISED
 from raftproof.raft import Bounds, raft_properties, raft_system
+from raftproof.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.process import Crash, CrashWithin, ModelNode, command
 from raftproof.raft.properties import property_named
-from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.rules import variant_named
 from raftproof.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.report.narration.raft import RaftNarrator

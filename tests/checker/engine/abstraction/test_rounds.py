@@ -247,7 +247,7 @@ BROKEN_CONDITIONS = {
 @pytest.mark.parametrize("reason", BROKEN_CONDITIONS)
 def test_a_false_side_condition_is_reported_and_another_search_decides(reason: str) -> None:
     result = check(BROKEN_CONDITIONS[reason], [])
-    assert (result.verdict, result.mode, result.by_rounds) == ("holds", "subsumption", False)
+    assert (result.verdict, result.mode, result.by_rounds) == ("holds", "reference", False)
     assert reason in " ".join(describe(result).split())
 
 

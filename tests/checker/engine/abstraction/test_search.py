@@ -8,21 +8,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import Deliver, Network, Property, SearchProgress, Send, Step, System, always, check, sometimes
-from raftproof.engine import GlobalState
 from raftproof.engine.abstraction import local_search
 from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
 from tests.support.detectors import ABSTRACTION, mutants_detected_by
+from tests.support.exact import abstract_vectors, reachable_vectors
 from tests.support.marks import thorough_except
 from tests.support.models import tables
 
 local_keys = st.sampled_from(
     [
-        lambda before, state: state,
+        None,
         lambda before, state: state.at % 2,
         lambda before, state: 0,
         lambda before, state: max(before or 0, state.at),
@@ -32,31 +31,21 @@ local_keys = st.sampled_from(
 systems = st.builds(replace, tables.systems(), abstraction_key=local_keys)
 
 
-def vectors(search: SubsumptionSearch | AbstractionSearch) -> set[GlobalState]:
-    search.run()
-    assert search.visited_all
-    return {
-        search.symmetry.state(GlobalState(processes, frozenset(), ghost), names)
-        for processes, ghost in set(search.configurations())
-        for names in search.symmetry.permutations
-    }
-
-
 @settings(max_examples=cases(400, part=20))
 @given(systems, st.booleans())
 def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool) -> None:
-    abstract = vectors(AbstractionSearch(system, [], SearchOptions(symmetry=symmetry)))
-    assert abstract >= vectors(SubsumptionSearch(system, [], SearchOptions()))
+    assert abstract_vectors(system, symmetry=symmetry) >= reachable_vectors(system)
 
 
 @settings(max_examples=cases(400, part=20))
 @given(systems, tables.properties(), st.booleans())
-def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list[Property], symmetry: bool) -> None:
-    abstraction, subsumption = (
-        check(system, properties, mode=mode, symmetry=symmetry) for mode in ("abstraction", "subsumption")
-    )
-    assert abstraction.verdict == subsumption.verdict
-    assert [p.verdict for p in abstraction.properties] == [p.verdict for p in subsumption.properties]
+def test_verdicts_are_those_of_bfs_mode(system: System, properties: list[Property], symmetry: bool) -> None:
+    exact = check(system, properties, mode="bfs", max_states=100_000)
+    if exact.verdict != "inconclusive":
+        abstraction = check(system, properties, mode="abstraction", symmetry=symmetry)
+        assert abstraction.verdict == exact.verdict
+        if exact.complete and not exact.counterexample:
+            assert [p.verdict for p in abstraction.properties] == [p.verdict for p in exact.properties]
 
 
 @pytest.mark.thorough
@@ -72,8 +61,10 @@ def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list
 )
 def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
     system = raft_system(bounds)
-    abstract = vectors(AbstractionSearch(system, raft_properties(bounds), SearchOptions()))
-    assert abstract >= vectors(SubsumptionSearch(system, [], SearchOptions()))
+    finer = (
+        reachable_vectors(system) if bounds.servers == 2 else abstract_vectors(replace(system, abstraction_key=None))
+    )
+    assert abstract_vectors(system, raft_properties(bounds)) >= finer
 
 
 @pytest.mark.parametrize(
@@ -91,7 +82,7 @@ def test_no_harmful_mutant_holds(name: str) -> None:
     search = AbstractionSearch(raft_system(mutant.bounds, mutant.variant), properties, SearchOptions())
     search.run()
     assert not search.visited_all
-    assert str(search.inconclusive_reason).endswith("may be violated")
+    assert search.counterexample or str(search.inconclusive_reason).endswith("may be violated")
 
 
 class Coin:
@@ -117,7 +108,7 @@ COIN = System([Coin()], abstraction_key=lambda before, state: 0)
     [
         (always("p", lambda state: len(state or ()) < 3), "holds", ""),
         (always("p", lambda state: len(state or ()) < 2), "holds", "'p' may be violated"),
-        (always("p", lambda state: len(state or ()) < 1), "violated", "'p' may be violated"),
+        (always("p", lambda state: len(state or ()) < 1), "violated", ""),
         (always("p", lambda state: [True, True][len(state or ())]), "holds", "'p' raised IndexError"),
         (sometimes("p", lambda state: len(state or ()) == 1), "holds", ""),
         (sometimes("p", lambda state: len(state or ()) == 2), "vacuous", "'p' may be unreachable"),
@@ -127,7 +118,7 @@ COIN = System([Coin()], abstraction_key=lambda before, state: 0)
 def test_unreachable_states_decide_nothing(checked: Property, verdict: str, note: str) -> None:
     reports: list[SearchProgress] = []
     result = check(COIN, [checked], mode="abstraction", progress=reports.append)
-    assert (result.verdict, result.mode) == (verdict, "subsumption" if note else "abstraction")
+    assert (result.verdict, result.mode) == (verdict, "reference" if note else "abstraction")
     assert note in "".join(report.note for report in reports)
 
 
@@ -136,10 +127,10 @@ class EndlessCoin(Coin):
         return Step(state | {len(state)}) if len(state or ()) > 1 else super().step(state, input)
 
 
-def test_endless_unreachable_states_are_left_to_subsumption_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_unreachable_states_are_left_to_another_mode(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(local_search, "MAX_SET_SIZE", 100)
     result = check(replace(COIN, processes=[EndlessCoin()]), [], mode="abstraction")
-    assert (result.verdict, result.mode) == ("holds", "subsumption")
+    assert (result.verdict, result.mode) == ("holds", "reference")
 
 
 class Counter:
@@ -159,7 +150,17 @@ def test_an_abstract_state_that_grows_without_end_reaches_the_limits(limit: dict
     assert (result.verdict, result.complete) == ("inconclusive", False)
 
 
-@pytest.mark.parametrize("change", [{"abstraction_key": None}, {"network": Network.FIFO}])
-def test_other_systems_are_refused(change: dict[str, Any]) -> None:
+def test_another_network_is_refused() -> None:
     with pytest.raises(UsageError, match="abstraction mode needs"):
-        check(replace(COIN, **change), [], mode="abstraction")
+        check(replace(COIN, network=Network.FIFO), [], mode="abstraction")
+
+
+def test_bfs_mode_decides_what_no_search_in_plain_python_can(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("raftproof.engine.modes.MAX_REFERENCE_EVENTS", 1)
+    reports: list[SearchProgress] = []
+    result = check(COIN, [always("p", lambda state: len(state or ()) < 2)], progress=reports.append)
+    assert (result.verdict, result.mode) == ("holds", "bfs")
+    steps = [report.note.partition("exploring again ")[2] for report in reports if "again" in report.note]
+    assert steps == ["in reference mode", "without an abstraction key", "in bfs mode"]

@@ -9,7 +9,6 @@ import pytest
 from raftproof import (
     DEFER,
     FORBID,
-    Deliver,
     Network,
     Send,
     Step,
@@ -22,8 +21,6 @@ from raftproof import (
 )
 from raftproof.engine import Unused
 from raftproof.engine.audit.unused import group_name
-from raftproof.engine.modes import deciding_mode
-from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.model.system import labelled
 from raftproof.raft import Bounds, raft_system
@@ -167,7 +164,7 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
     return count if count <= 1 else FORBID
 
 
-@pytest.mark.parametrize("mode", ["subsumption", thorough("bfs"), "abstraction"])
+@pytest.mark.parametrize("mode", [thorough("bfs"), "abstraction"])
 @pytest.mark.parametrize("count", [5, thorough(6)])
 def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) -> None:
     symmetric = System([Follower(count, None)] * count, constraint=FunctionConstraint(one_follows), permute=rename)
@@ -184,19 +181,6 @@ def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) 
         ):
             with pytest.raises(ModelError, match="permute declares the processes interchangeable"):
                 run(mode, system)
-
-
-@pytest.mark.parametrize("odd", [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)])
-def test_a_message_that_subsumption_mode_ignores_is_verified_too(odd: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    class Greeter(Follower):
-        def step(self, state: Any, input: Any) -> Any:
-            if isinstance(input, Deliver):
-                return Step(("broken", state[1])) if state[0] == "done" and (state[1], input.sender) == odd else None
-            return Step(super().step(state, input).state, tuple(Send(pid, "hello") for pid in input[1:]))
-
-    monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
-    with pytest.raises(ModelError, match="once the processes are renamed"):
-        check(System([Greeter(3, None)] * 3, permute=rename), [], mode="subsumption")
 
 
 # Unused inputs and messages
@@ -221,9 +205,7 @@ def test_inputs_and_messages_without_any_effect_are_reported(mode: str) -> None:
 
 
 @every_mode
-def test_a_message_is_unused_if_it_always_comes_too_late(mode: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both "a" and "b" are used, although subsumption mode need not deliver both."""
-    monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
+def test_a_message_is_unused_if_it_always_comes_too_late(mode: str) -> None:
     sender = Rules(
         0,
         {
@@ -276,4 +258,4 @@ def test_a_model_without_a_transition_is_vacuous(rules: Any, mode: str) -> None:
 def test_a_step_that_only_sends_is_a_transition(network: Network) -> None:
     process = Rules(Step(0, (Send(0, "ping"),)), {0: {"!ping": Step(0, (Send(0, "pong"),))}})
     system = System([process], network)
-    assert check(system, []).verdict == check(system, [], mode=deciding_mode(system, [])).verdict == "holds"
+    assert check(system, []).verdict == check(system, [], mode="bfs").verdict == "holds"

@@ -18,7 +18,7 @@ from raftproof.engine.audit.determinism import in_reverse
 from raftproof.errors import ModelError
 from raftproof.raft.process import ModelNode
 
-MODES: list[Mode] = ["reference", "bfs", "subsumption"]
+MODES: list[Mode] = ["reference", "bfs", "abstraction"]
 
 
 class Model:
@@ -179,11 +179,8 @@ class Counter:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_every_step_is_repeated(mode: Mode) -> None:
-    """Subsumption mode also executes deliveries that never happen: "ask" when locked."""
     receiver = Counter()
     check(System([Sender(), receiver]), [], mode=mode)
-    never = ((True, 5), Deliver(0, "ask"))
-    assert (never in receiver.calls) == (mode == "subsumption")
     assert min(receiver.calls.values()) > 1
 
 

@@ -96,7 +96,7 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
 @settings(max_examples=cases(60))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:
-    with patch("raftproof.engine.tables.search.MIN_PARALLEL_STATES", 0):
+    with patch("raftproof.engine.bfs.batches.MIN_PARALLEL_STATES", 0):
         one, two = (
             check(system, properties, mode="bfs", symmetry=symmetry, workers=workers, max_states=LIMIT)
             for workers in (1, 2)

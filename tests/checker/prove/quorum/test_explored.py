@@ -52,4 +52,4 @@ def test_every_demonstration_with_a_change_loses_an_entry(servers: int) -> None:
     ]
     assert shown
     for bounds, violated in shown:
-        assert check(raft_system(bounds), [property_named(violated, bounds)], mode="subsumption").verdict == "violated"
+        assert check(raft_system(bounds), [property_named(violated, bounds)], mode="abstraction").verdict == "violated"

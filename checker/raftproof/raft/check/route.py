@@ -1,0 +1,456 @@
+"""The route of every check of Raft, from its bounds to its verdict.
+
+`raftproof check`, the suite, `raftproof mutants`, `raftproof fault-tolerance` and `check_raft` all take this route.
+Each stage calls the next one, and the functions below are in the same order:
+
+1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds come first. A violation or a limit
+   ends the check.
+2. **Cases** (`run_cases`). A large level is divided into cases, which run on workers. A case that runs out of memory
+   is divided again.
+3. **Deviations** (`check_case`). If the search finds a step that the specification forbids, random continuations look
+   for its consequences. If they find none, the case is searched again without the refinement.
+4. **Symmetry** (`search_case`). If the rules treat the servers differently, the search is repeated without symmetry.
+5. **Searches** (`run_searches`). The search by terms comes first, wherever it applies. If it gives up, the usual
+   searches of `raftproof.engine.modes` follow, with exact counts and within the fallback bounds. Their verdict is then
+   about a narrower claim, and the result says so.
+
+The suite and the mutants name all their bounds, and run one exploration on each worker. So they have one level and one
+case, and enter at stage 3.
+"""
+
+import gc
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import asdict, dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, timers_of
+from raftproof.budget import (
+    INTERRUPTED,
+    Budget,
+    Limit,
+    LimitError,
+    LimitKind,
+    SearchLimits,
+    SearchProgress,
+    default_memory,
+)
+from raftproof.engine import Counterexample, Mode, PropertyResult, Result
+from raftproof.engine.case_split import WHOLE, WORKERS_LOST, Case, CaseSplit
+from raftproof.engine.checking import run_check
+from raftproof.engine.modes import SearchAttempt
+from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.result import blank_result
+from raftproof.engine.symmetry import AsymmetryError
+from raftproof.errors import UsageError
+from raftproof.model import Network, Property, PropertyKind, System
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.check.cases import CaseConstraint, case_name, smaller_cases
+from raftproof.raft.check.deviations import consequence_of, is_deviation, tightened, tolerating
+from raftproof.raft.check.levels import smaller_levels
+from raftproof.raft.coverage.source import DIFFERS, covered_by, differs_from_raft
+from raftproof.raft.coverage.tours import TOURS
+from raftproof.raft.liveness.recovery import RECOVERY, RecoveryMonitor
+from raftproof.raft.process import has_fixed_members
+from raftproof.raft.properties import on_request, raft_properties
+from raftproof.raft.properties.reachability import reachability_of_changes
+from raftproof.raft.properties.refinement import NAME
+from raftproof.raft.rules import Variant, code_of, needs_full_audit, variant_named
+from raftproof.raft.selection import select_properties
+from raftproof.raft.system import BoundsConstraint, raft_system
+from raftproof.raft.terms import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
+from raftproof.tasks import Tasks, WorkerLostError
+
+LARGE_SIZE = 24
+"""From this product of servers, terms and log entries, a search is divided among the cores. The defaults have 18.
+
+Cases repeat the states that they share, and each starts a process, so dividing a smaller search gains nothing.
+"""
+
+ShowProgress = Callable[[SearchProgress], None]
+
+
+@dataclass(frozen=True)
+class RaftCheck:
+    """What to check, as plain values that can be sent to a worker. It is a `Splittable`.
+
+    Attributes:
+        variant: The rules, usually as a name for `variant_named`. None stands for our own.
+        properties: The names of the properties.
+        mode: The search that the user has chosen, if any.
+        code: The result of `code_of` for the variant, so that a worker or a checkpoint cannot use other code.
+        traces_code: Whether to measure which lines of the rules have run, which takes time.
+        tour: The name of a tour to follow, instead of all behaviours.
+        fallback: Smaller bounds with fixed candidates or cut links, for any search other than that by terms.
+        known_deviations: The kinds of forbidden steps that an earlier check of the same rules has followed up. The
+            refinement ignores them.
+    """
+
+    bounds: Bounds
+    variant: Variant
+    properties: tuple[str, ...]
+    mode: Mode | None
+    symmetry: bool
+    code: str
+    traces_code: bool = True
+    tour: str | None = None
+    fallback: Bounds | None = None
+    known_deviations: tuple[str, ...] = ()
+
+    @property
+    def goes_by_terms(self) -> bool:
+        """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
+        return self.mode is None and self.tour is None and suits_terms(self.bounds, self.properties)
+
+    def parts(self, case: Case) -> list[Case]:
+        return smaller_cases(case, self.bounds, counts_crashes=not self.goes_by_terms)
+
+    def name(self, case: Case) -> str:
+        return case_name(case, self.bounds)
+
+    def check(self, case: Case, **options: Any) -> Result:
+        return check_case(self, case, options)
+
+    def search(self, case: Case, **options: Any) -> Result:
+        """Explore up to the first violation or deviation. The sampled runs of the suite replace this method."""
+        return search_case(self, case, options)
+
+    def rules(self) -> type[Raft]:
+        """Return the class of the rules. Raises UsageError if its code is not the code that the check is about."""
+        if self.code != code_of(self.variant):
+            raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
+        return variant_named(self.variant)
+
+    def system(self, case: Case) -> System:
+        whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=needs_full_audit(self.variant))
+        return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
+
+
+def new_check(
+    bounds: Bounds, variant: Variant = None, only: Sequence[str] = (), mode: Mode | None = None, symmetry: bool = True
+) -> RaftCheck:
+    """Return a check of the properties named in `only`, by default of all that concern safety. Raises UsageError.
+
+    So that nothing holds vacuously, the check must also reach all situations that its bounds allow, and changed rules
+    must differ from ours in some step.
+    """
+    rules = variant_named(variant)
+    available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
+    names = [checked.name for checked in select_properties(available, only)]
+    return RaftCheck(bounds, variant, (*names, DIFFERS) if variant else (*names,), mode, symmetry, code_of(variant))
+
+
+def check_raft(
+    bounds: Bounds,
+    rules: type[Raft] = Raft,
+    *,
+    properties: Sequence[str] = (),
+    max_states: int | None = None,
+    max_seconds: float | None = None,
+) -> Result:
+    """Explore every behaviour of a Raft cluster, as `raftproof check` does if it is given all these bounds.
+
+    Args:
+        bounds: The size of the cluster, and the events that may occur.
+        rules: The class that the servers run: `Raft` or a subclass.
+        properties: The names of the properties to check, such as "Election Safety". By default, all safety properties
+            are checked.
+        max_states: The maximum number of distinct states to explore.
+        max_seconds: The time limit.
+
+    Returns:
+        The verdict and the statistics. A counterexample may need larger bounds than those that you gave, so use
+        `Result.bounds` to execute it again.
+
+    Raises:
+        UsageError: A property is unknown, or does not apply within the bounds.
+
+    Examples:
+        >>> check_raft(Bounds(servers=2, terms=1, writes=0)).verdict
+        'holds'
+    """
+    problem = new_check(bounds, None if rules is Raft else rules, properties)
+    (level,) = run_levels([problem], Resources(SearchLimits(max_states=max_states, max_seconds=max_seconds)))
+    return level.result
+
+
+class LevelResult(NamedTuple):
+    """A level that was started, and its result."""
+
+    bounds: Bounds
+    result: Result
+
+
+@dataclass(frozen=True)
+class Resources:
+    """What a check may use.
+
+    Attributes:
+        limits: The limits on time and states are for all levels together.
+        tasks: The workers that explore cases.
+        threads: The number of threads for a search in this process. By default, there is one for each core.
+        cases: The least number of cases for the last level, if the user has chosen it.
+        checkpoint: The directory in which finished cases are saved.
+        is_distributed: Whether the workers run on other machines.
+    """
+
+    limits: SearchLimits = field(default_factory=SearchLimits)
+    tasks: Tasks = field(default_factory=Tasks)
+    threads: int | None = None
+    cases: int | None = None
+    checkpoint: Path | None = None
+    is_distributed: bool = False
+
+
+class CheckObserver:
+    """Is told how a check proceeds. This class ignores everything, and the command line has a subclass that prints."""
+
+    def searching(self) -> AbstractContextManager[ShowProgress | None]:
+        """Return a context for a search in this process. Its value receives the progress reports."""
+        return nullcontext()
+
+    def on_note(self, text: str) -> None:
+        """Receive a remark about the cases, such as that one was divided."""
+
+    def on_level(self, level: LevelResult) -> None:
+        """Receive a level that has ended."""
+
+
+# 1. Levels
+
+
+def plan_levels(problem: RaftCheck, named: Collection[str], only: Sequence[str] = ()) -> list[RaftCheck]:
+    """Return the checks to run, ending with `problem`. The bounds that the user has `named` are the same in all."""
+    fixed = {*named, "crashes"} if problem.goes_by_terms else named  # by terms, crashes cost nothing
+    smaller = smaller_levels(problem.bounds, fixed, only)
+    return [*(replace(problem, bounds=bounds, traces_code=False) for bounds in smaller), problem]
+
+
+def run_levels(
+    plan: Sequence[RaftCheck], resources: Resources, observer: CheckObserver | None = None
+) -> list[LevelResult]:
+    """Explore the levels until a violation, a limit or Ctrl-C. The last level returned has the verdict of the check."""
+    observer = observer or CheckObserver()
+    budget = Budget(resources.limits, None)
+    levels: list[LevelResult] = []
+    for problem in plan:
+        previous = levels[-1].result if levels else None
+        is_last = problem is plan[-1]
+        if previous and (previous.deviation or previous.limit) and not is_last:
+            continue  # no larger level can hold, so all that remains is to search the full bounds for a violation
+        explore = partial(run_cases, problem, resources, observer, is_last)
+        earlier_states = sum(level.result.states for level in levels)
+        result = within_remaining_limits(explore, problem.bounds, resources.limits, budget, earlier_states)
+        if previous and previous.deviation and not (result.counterexample or result.deviation):
+            bounds = bounds_containing(previous.deviation, problem)
+            result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
+        levels.append(LevelResult(problem.bounds, result))
+        observer.on_level(levels[-1])
+        # Depth is not used up: larger bounds may have a violation within the same number of steps.
+        if result.counterexample or (result.limit and not result.has_reached(LimitKind.DEPTH)):
+            break
+    return levels
+
+
+def within_remaining_limits(
+    explore: Callable[[SearchLimits], Result], bounds: Bounds, limits: SearchLimits, budget: Budget, earlier_states: int
+) -> Result:
+    """Explore with what the earlier levels have left of the limits. The result names a limit as the user gave it."""
+    started = budget.seconds
+    states_left = limits.max_states and max(1, limits.max_states - earlier_states)
+    try:
+        if earlier_states and not gc.isenabled():
+            gc.collect()  # otherwise the tables of the previous level would count against the memory limit
+        result = explore(replace(budget.remaining_limits(), max_states=states_left))
+    except KeyboardInterrupt:
+        return result_without_statistics(bounds, INTERRUPTED, budget.seconds - started)
+    except WorkerLostError:
+        return result_without_statistics(bounds, WORKERS_LOST, budget.seconds - started)
+    for kind, given in ((LimitKind.TIME, limits.max_seconds), (LimitKind.STATES, limits.max_states)):
+        if result.has_reached(kind):
+            return replace(result, limit=Limit.at(kind, given))
+    return result
+
+
+def result_without_statistics(bounds: Bounds, limit: Limit, seconds: float) -> Result:
+    """Return the result of a level that ended before any search had reported back."""
+    blank = blank_result(mode="", complete=False)
+    return replace(blank, limit=limit, seconds=seconds, loses_messages=bounds.lossy, bounds=bounds.to_dict())
+
+
+# 2. Cases
+
+
+def run_cases(
+    level: RaftCheck, resources: Resources, observer: CheckObserver, is_last: bool, limits: SearchLimits
+) -> Result:
+    """Explore a level: in this process, or divided into cases on workers."""
+    tasks = resources.tasks
+    # A single case would leave nothing to resume or to distribute.
+    wants_cases = bool(resources.checkpoint or resources.is_distributed)
+    # Each case would get the whole of `max_states`, and the verdict would then depend on the number of cores.
+    uses_cores = tasks.width > 1 and limits.max_states is None
+    cases = 2 if (wants_cases or uses_cores) and is_worth_dividing(level) else 1
+    if is_last:
+        cases = resources.cases or (2 if wants_cases else cases)
+    runs_here = cases == 1 and not (wants_cases or resources.cases or limits.max_memory)
+    if limits.max_memory is None and tasks.shares_memory:
+        limits = replace(limits, max_memory=default_memory())
+    if runs_here:
+        with observer.searching() as progress:
+            return level.check(WHOLE, workers=resources.threads, progress=progress, **asdict(limits))
+    return CaseSplit(level, tasks, limits, resources.checkpoint, observer.on_note).run(cases)
+
+
+def is_worth_dividing(level: RaftCheck) -> bool:
+    """Return whether a search is large, and would use only one core. bfs mode has threads of its own."""
+    bounds = level.bounds
+    if bounds.candidates:  # fixed candidates make a search far smaller than its numbers suggest
+        return False
+    uses_abstraction = level.mode in (None, "abstraction") and bounds.network is Network.DUPLICATING
+    entries = bounds.writes + bounds.changes
+    divides_well = entries > 0 and bounds.terms > 1  # a case fixes the term of each entry
+    size = bounds.all_servers * bounds.terms * (entries + 1)  # one more for the no-op of a leader
+    return uses_abstraction and divides_well and size >= LARGE_SIZE and bool(level.parts(WHOLE))
+
+
+# 3. Deviations
+
+
+def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
+    """Explore one case, with the `options` of `run_check`.
+
+    A deviation does not end the check, unless the refinement is the only property that must always hold.
+    """
+    if problem.fallback and not problem.goes_by_terms:
+        problem = replace(problem, bounds=problem.fallback, fallback=None)
+    budget = Budget(SearchLimits(max_seconds=options.get("max_seconds"), max_memory=options.get("max_memory")), None)
+    result = problem.search(case, **options)
+    invariants = [checked for checked in result.properties if checked.kind is PropertyKind.ALWAYS]
+    if is_deviation(result.counterexample) and len(invariants) > 1:
+        result = replace(follow_deviation(problem, case, options, result, budget), seconds=budget.seconds)
+    elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
+        result = replace(result, properties=tuple(checked for checked in result.properties if checked.name != NAME))
+    found = result.counterexample or result.deviation
+    if problem.tour and found:  # the bounds of a tour say nothing about its counterexample
+        bounds = tightened(Bounds.from_dict(result.bounds), variant_named(problem.variant), found.events)
+        result = replace(result, bounds=bounds.to_dict())
+    return result
+
+
+def follow_deviation(problem: RaftCheck, case: Case, options: dict[str, Any], first: Result, budget: Budget) -> Result:
+    """Try continuations of the deviation in `first`. If they violate nothing, search again without the refinement."""
+    deviation = first.counterexample
+    assert deviation is not None
+    (refinement,) = [replace(checked, verdict="deviates") for checked in first.properties if checked.name == NAME]
+    bounds = Bounds.from_dict(first.bounds)
+    try:
+        found = consequence_of(deviation, bounds, variant_named(problem.variant), problem.properties, budget)
+    except (LimitError, KeyboardInterrupt) as error:
+        limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
+        result = replace(first, counterexample=None, complete=False, limit=limit, properties=())
+    else:
+        if found:
+            violated = PropertyResult(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
+            properties = (violated, refinement)
+            return replace(
+                first, counterexample=found.counterexample, bounds=found.bounds.to_dict(), properties=properties
+            )
+        others = replace(problem, properties=tuple(name for name in problem.properties if name != NAME))
+        result = others.search(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
+    if result.counterexample:
+        return result
+    if result.has_reached(LimitKind.TIME):  # the second search had only the time that was left
+        result = replace(result, limit=Limit.at(LimitKind.TIME, options["max_seconds"]))
+    return replace(result, properties=(*result.properties, refinement), deviation=deviation, bounds=bounds.to_dict())
+
+
+# 4. Symmetry
+
+
+def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
+    """Explore one case up to its first violation or deviation."""
+    bounds, rules = problem.bounds, problem.rules()
+    recovery = RecoveryMonitor(bounds, rules)
+    properties = properties_of(problem, recovery)
+    options = {
+        "mode": problem.mode,
+        "bounds": bounds.to_dict(),
+        "measure_coverage": partial(covered_by, bounds, rules, problem.tour is None, problem.traces_code),
+        "tour": TOURS[problem.tour].for_engine() if problem.tour else None,
+        **options,
+    }
+    search = partial(run_searches, problem, case, properties)
+    if RECOVERY in problem.properties:  # its random choices depend on the order of the servers
+        return replace(search(symmetry=False, **options), counts=asdict(recovery.survey.counts))
+    with suppress(AsymmetryError):
+        return search(symmetry=problem.symmetry, **options)
+    options["fingerprints"] = False  # those with and without symmetry cannot be compared
+    return search(symmetry=False, **options)
+
+
+def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Property]:
+    """Return the properties that a check names, except situations that its rules can never reach."""
+    bounds, rules = problem.bounds, variant_named(problem.variant)
+    runs_own_timers = RECOVERY in problem.properties and timers_of(rules) is not Timers
+    known = [
+        *(tolerating(checked, problem.known_deviations) for checked in raft_properties(bounds, rules)),
+        *(checked for checked in on_request(bounds, rules) if checked.name != RECOVERY),
+        recovery.as_property(),
+        differs_from_raft(bounds, runs_own_timers),
+    ]
+    wanted = set(problem.properties)
+    if has_fixed_members(rules):
+        wanted -= {situation.property.name for situation in reachability_of_changes(bounds.servers)}
+    return [checked for checked in known if checked.name in wanted]
+
+
+# 5. Searches
+
+
+def run_searches(problem: RaftCheck, case: Case, properties: Sequence[Property], **options: Any) -> Result:
+    """Search term by term if that applies, and then with the usual searches until one has a verdict."""
+    system = problem.system(case)  # new rules each time, because a search may have changed their attributes
+    if not problem.goes_by_terms:
+        return run_check(system, properties, **options)
+    announced = without_counts(problem.bounds)
+    narrower = problem.fallback or problem.bounds
+
+    def search_by_terms(search_options: SearchOptions) -> SearchAttempt:
+        # The exact counts give simpler counterexamples, so an alarm is first confirmed with them.
+        uncounted = [] if announced == problem.bounds else [replace(system, constraint=BoundsConstraint(announced))]
+        confirming = replace(search_options, confirming_systems=(system, *uncounted))
+        return SearchAttempt("abstraction", by_terms(system, problem.bounds, case), confirming)
+
+    # All searches share their processes, because the audit watches the attributes of those objects.
+    exact = replace(system, constraint=BoundsConstraint(narrower), permute=None) if problem.fallback else system
+    result = run_check(exact, properties, first_attempt=search_by_terms, **options)
+    if result.counterexample:
+        return replace(result, bounds=bounds_containing(result.counterexample, problem).to_dict())
+    if result.clock_failure and not result.by_rounds and narrower != announced:
+        return narrowed(result, narrower)
+    return result
+
+
+def narrowed(result: Result, bounds: Bounds) -> Result:
+    """Return the result of a search within smaller bounds than were announced. It proves only that witnesses exist."""
+    assert result.clock_failure is not None
+    properties = tuple(
+        checked if checked.witness_depth is not None else replace(checked, verdict="inconclusive")
+        for checked in result.properties
+    )
+    narrowing = narrowing_to(bounds, result.clock_failure)
+    return replace(result, properties=properties, narrowings=(narrowing,), bounds=bounds.to_dict())
+
+
+def bounds_containing(found: Counterexample, problem: RaftCheck) -> Bounds:
+    """Return the bounds of a check, with higher counts where a behaviour of the search by terms needs them."""
+    announced = without_counts(problem.bounds)
+    if not problem.goes_by_terms or announced == problem.bounds:
+        return problem.bounds
+    needed = tightened(announced, variant_named(problem.variant), found.events)
+    counts: dict[str, Any] = {name: max(getattr(problem.bounds, name), getattr(needed, name)) for name in UNCOUNTED}
+    return replace(problem.bounds, **counts)
