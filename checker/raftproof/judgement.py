@@ -105,9 +105,9 @@ class Deviation:
 
 @dataclass(frozen=True)
 class Details:
-    """Further facts of a judgement. Each judge has a subclass, whose fields are the keys of `details` in JSON.
+    """Additional results of a judgement. Each judge has a subclass, whose fields are the keys of `details` in JSON.
 
-    Programs read the fields. The sentences are made only in the methods, so rewording one changes no behaviour.
+    Programs read the fields. Only the methods produce sentences, so rewording a sentence changes no behaviour.
     """
 
     def evidence(self) -> Iterator[str]:

@@ -5,7 +5,8 @@ verdict. Each result type reports a `Conclusion`: the claim that was asked for, 
 open. The verdict, the JSON document, the JUnit file and the exit code are all computed from that conclusion.
 
 Three things are not open conditions, because they are part of the claim: the stated assumptions of a theorem, the
-bounds that were announced or requested, and *gaps*, which say how little a fully checked input shows.
+bounds that were announced or requested, and *gaps*, which note what an input did not exercise, although the whole
+input was checked.
 """
 
 from abc import ABC, abstractmethod

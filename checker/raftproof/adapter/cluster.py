@@ -43,9 +43,9 @@ from raftproof.oracle.trace.validator import TraceValidator, without_id
 from raftspec import properties
 
 Checks = Literal["specification", "properties", "nothing"]
-"""What each step is compared with. "specification" includes the safety properties, which alone are much faster.
+"""What each step is checked against.
 
-Both include the duties.
+"properties" checks the safety properties and the duties. "specification" adds the guards, and is much slower.
 """
 
 
@@ -72,7 +72,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "crash": (),
     "restart": ("start", *SPONTANEOUS),
 }
-"""The events that are allowed in the response to each request, if not only the spontaneous ones."""
+"""The step events that may answer each request. Any other request allows only the `SPONTANEOUS` events."""
 
 
 class Executed(NamedTuple):
@@ -87,7 +87,7 @@ class Executed(NamedTuple):
 
     @property
     def fired_timer(self) -> TimerKind | None:
-        """For a tick, the timer that has expired in it."""
+        """The timer that expired during this event if the event is a tick, and otherwise None."""
         timers = (infer_timer(step, self.before) for step in self.steps if self.event.do == "tick")
         return next(filter(None, timers), None)
 
@@ -138,7 +138,7 @@ class AdapterCluster:
         self.header = response.header
         self.implementation = response.implementation or ""
         self.has_pending_writes = setup.options.pending_writes
-        # With pending writes, each write is an event, so no crash needs to be within a step.
+        # With pending writes, each write is a separate event, so there is no need to crash in the middle of a step.
         self.can = frozenset(response.can) - ({"crash_after"} if self.has_pending_writes else set())
         self.can -= {"check_quorum", "hears_leader"} if setup.options.ticks else set()  # the library's timers decide
         self.cannot = response.cannot
@@ -181,7 +181,7 @@ class AdapterCluster:
         if unknown := sorted(self.promises - DUTIES.keys()):
             advice = "`raftproof docs reference/duties` lists them"
             raise AdapterError(f"{adapter.name} promises {unknown[0]!r}: expected the name of a duty; {advice}")
-        can = {*response.can, "change"}  # an adapter need not declare that
+        can = {*response.can, "change"}  # adapters need not declare membership changes
         self.duties = DutyMonitor(RunHistory(setup.options, can, response.clock), self.promises)
         self.duties.begin({server: self._view_of(server) for server in self.servers}, self.start.steps)
 
@@ -301,7 +301,7 @@ class AdapterCluster:
         return event.do not in self.unsupported
 
     def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
-        """After a failed write, a server may stop: that is a crash. At any other time, it is a finding."""
+        """Handle a stopped server. After a failed write this counts as a crash; otherwise it is a violation."""
         if event.do != "fail" and event.server not in self.failed:
             self._fail(properties.NO_PANIC.name, str(error))
         elif event.do == "crash":
@@ -353,7 +353,7 @@ class AdapterCluster:
             executed.deviations.extend(map(self.deviation_of, self.duties.neglects[known:]))
 
     def _view_after(self, executed: Executed) -> ReportedServer:
-        """Return the view of an event's server. Most events change nothing in it."""
+        """Return the view of the event's server after the event. The old view is reused if nothing has changed."""
         server = executed.event.server
         view = self.duties.history.views[server]
         is_same = self.states[server] == view.state and self.pending[server] == view.pending
@@ -374,7 +374,7 @@ class AdapterCluster:
         return Deviation(first, neglect.duty.name, is_unsafe=False, is_neglect=True)
 
     def _note_request(self, event: ClusterEvent) -> None:
-        """Keep the results of a request that its steps do not show."""
+        """Record the effects of a request that its steps do not report, such as a crash or a compaction."""
         server = event.server
         match event.do:
             case "crash":
@@ -411,7 +411,7 @@ class AdapterCluster:
         )
 
     def _record(self, executed: Executed, steps: Sequence[TraceStep]) -> None:
-        """Judge the steps of a response, and keep their results."""
+        """Judge the steps of a response, and record their effects. Raises AdapterError if the response is invalid."""
         event = executed.event
         try:
             if fault := mismatch(event, steps, executed.message):

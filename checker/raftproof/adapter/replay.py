@@ -12,11 +12,11 @@ from raftproof.adapter.recovery import FULL_PATIENCE, Standstill, recover
 from raftproof.oracle.errors import InconclusiveError
 
 END_OF_RUN = (AdapterError, InconclusiveError)
-"""After these errors, the cluster has a `violation`, or a deviation that has left its state unknown."""
+"""The errors that end a run. The cluster then has a `violation`, or its state can no longer be checked."""
 
 
 class Schedule(NamedTuple):
-    """The events of a run. If `down` is not None, a recovery without these servers follows."""
+    """The events of a run. Unless `down` is None, a recovery test follows in which the servers in `down` stay down."""
 
     setup: ClusterSetup
     events: tuple[ClusterEvent, ...]
@@ -24,14 +24,14 @@ class Schedule(NamedTuple):
 
 
 class FinishedRun(NamedTuple):
-    """A cluster at the end of a run, and the standstill if its recovery has failed."""
+    """A cluster at the end of a run. `standstill` describes the liveness violation if the cluster failed to recover."""
 
     cluster: AdapterCluster
     standstill: Standstill | None = None
 
     @property
     def schedule(self) -> Schedule:
-        """The schedule that repeats it, without the events that were not possible."""
+        """The schedule that reproduces this run. It omits the events that could not be executed."""
         events = tuple(self.cluster.events)
         if self.standstill is None:
             return Schedule(self.cluster.setup, events)
@@ -41,7 +41,7 @@ class FinishedRun(NamedTuple):
 def replay(
     adapter: Adapter, schedule: Schedule, checks: Checks = "specification", patience: int = FULL_PATIENCE
 ) -> FinishedRun:
-    """Begin a run, and repeat a schedule up to the first violation. Raises the errors of `AdapterCluster()`."""
+    """Replay `schedule` on a new cluster, up to the first violation. Raises the same errors as `AdapterCluster()`."""
     cluster = AdapterCluster(adapter, schedule.setup, checks)
     standstill = None
     with suppress(*END_OF_RUN):
@@ -53,10 +53,10 @@ def replay(
 
 
 def replayed_events(cluster: AdapterCluster, events: Iterable[ClusterEvent]) -> Iterator[None]:
-    """Execute those of some events that are possible; yield after each.
+    """Execute each of `events` that is possible, and yield after each executed event.
 
-    A delivery whose message was not sent is replaced by a similar one: once an event is removed, another one often
-    sends the message instead.
+    If the message of a delivery was never sent, a similar message is delivered instead. When shrinking removes an
+    event, another event often sends the same message.
     """
     for event in events:
         if cluster.is_stopped:

@@ -29,7 +29,7 @@ from raftproof.verdict import Verdict
 from raftproof.wording import counted, listed
 
 ENOUGH_STEPS = 30_000
-"""In this number of steps of random runs with three servers or more, every activity occurs many times."""
+"""Random runs with at least three servers show every activity many times within this number of steps."""
 
 METHOD_NOUNS = {"self-check": "the self-check", "random": "random schedules", "ticks": "schedules with ticks"}
 
@@ -48,7 +48,7 @@ ALWAYS_LEFT_OUT = SkippedPart(
 
 
 class SampledPart(NamedTuple):
-    """The runs of a part that is not exhaustive."""
+    """Counts for a part of the suite that samples runs instead of exploring them exhaustively."""
 
     name: str
     runs: int
@@ -57,11 +57,11 @@ class SampledPart(NamedTuple):
 
 
 class KitSearch(NamedTuple):
-    """The tapes that the adapter has played by itself. Only its own monitors have watched these steps.
+    """Counts for the tapes (random schedules) that the adapter ran by itself, checked only by its own monitors.
 
-    `suspicions` counts the tapes in which the monitors have noticed more than a slow recovery. Of those, the oracle has
-    `confirmed` some as violations, and `dismissed` some. It has not judged the others, because they resembled a judged
-    tape or did not repeat, or because the library was already rejected.
+    `suspicions` counts the tapes in which the monitors noticed more than a slow recovery. Of those, the oracle
+    `confirmed` some as violations and `dismissed` others. It did not judge the rest, because they resembled a judged
+    tape or were not reproducible, or because the library was already rejected.
     """
 
     tapes: int = 0
@@ -183,7 +183,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
 
 
 def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Summarize for the first line what the report lists as left out, explored in part, or never sent."""
+    """Yield the gaps for the report's first line: what was skipped, only partly explored, or never sent."""
     plan, can = suite.plan, suite.capabilities.can
     if plan.single is not None:
         yield "only one set of bounds was explored"
@@ -227,7 +227,7 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
 def deviations_of(
     examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], baseline: Sequence[BaselineEntry]
 ) -> tuple[Deviation, ...]:
-    """Return a deviation for each guard. It is allowed if the baseline accepts all its kinds."""
+    """Return one deviation per guard. It is allowed if the baseline accepts every kind that occurred for the guard."""
     deviations = []
     for guard, example in sorted(examples.items()):
         kinds = [kind for kind in counts if kind.guard == guard]
@@ -262,7 +262,7 @@ def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
 def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
     unsupported = {do: reason for result in suite.results for do, reason in result.unsupported.items()}
     unseen = find_unseen_inputs(inputs, suite.capabilities, unsupported)
-    # The self-check draws nothing, and the inputs of a single exploration are defined by its bounds.
+    # The self-check chooses no random inputs, and the inputs of a single exploration are defined by its bounds.
     has_drawn = bool(inputs) and suite.plan.single is None
     return tuple(input for input in unseen if has_drawn or input.reason in ("not declared", "unsupported"))
 
@@ -277,7 +277,7 @@ def idle_duties(suite: AdapterSuite, counts: DutyCounts) -> tuple[str, ...]:
 
 
 def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Sequence[str]) -> Iterator[str]:
-    """Yield the reasons why a clean run is inconclusive."""
+    """Yield the reasons why the verdict is inconclusive even if no violation was found."""
     if suite.early_end:
         yield suite.early_end
     yield from errors
@@ -321,7 +321,7 @@ def undecided_explorations(suite: AdapterSuite, judgement: AdapterJudgement) -> 
         if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
             yield exploration.reason
         elif suite.plan.single and exploration.ending == "finding" and not judgement.findings:
-            # An allowed deviation is no finding of the report, but it can end the search all the same.
+            # An allowed deviation is not reported as a finding, but it can still end the search.
             yield f"the exploration stopped before it was complete: {exploration.reason}"
 
 
@@ -354,13 +354,13 @@ def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
 
 
 def sampled_steps(results: Sequence[BatchResult]) -> int:
-    """Return the judged steps of the tapes, unless all their clusters are too small for some activities."""
+    """Count the judged steps of random runs, skipping batches whose clusters all had fewer than three servers."""
     tapes = (result for result in results if isinstance(result.part, TapePart))
     return sum(result.steps for result in tapes if max(result.cluster_sizes, default=0) >= 3)
 
 
 def never_happened(suite: AdapterSuite) -> list[str]:
-    """Return the activities that no run has had, although the adapter takes their requests."""
+    """Return the activities that occurred in no run, although the adapter accepts the requests that cause them."""
     refused = {do for result in suite.results for do in result.unsupported}
     undeclared = set(NEEDED_REQUESTS.values()) - BASIC_REQUESTS - suite.capabilities.can
     lacking = {*undeclared, *refused, *(["restart"] if "crash" in refused else [])}

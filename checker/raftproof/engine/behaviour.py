@@ -13,16 +13,16 @@ from raftproof.model.networks import NETWORKS
 from raftproof.model.process import as_named
 
 MAX_CACHED = 20_000
-"""Number of cached results at which a long behaviour clears its caches."""
+"""A long behaviour clears its caches when they contain more than this many results."""
 
 MAX_CACHED_INPUT_GROUPS = 200
-"""The same for `InputKinds`. It is lower because each entry holds all inputs of a process state."""
+"""The cache limit of `InputKinds`. It is low because each entry holds all inputs of a process state."""
 
 
 class TakenEvent(NamedTuple):
-    """An executed event: its move, the process's state before, and whether anything may have changed.
+    """An executed event: its move, the process's previous state, and whether anything may have changed.
 
-    A move with an error changed nothing: there is no state after it.
+    A move with an error changes nothing, because it has no resulting state.
     """
 
     move: LocalMove
@@ -105,7 +105,7 @@ class InputKinds:
         return inputs[self._next_position.get(kind, 0) % len(inputs)]
 
     def record(self, taken: TakenEvent) -> None:
-        """Record an event, if it is an input."""
+        """If an event is an input, remember its position, so that `next` returns the following input of its kind."""
         pid, input, _ = taken.move.event
         if taken.move.event.envelope is None:
             kind = kind_of(input)

@@ -24,33 +24,33 @@ from raftproof.files import MIB
 from raftproof.tasks import Tasks, WorkerLostError
 
 Case = tuple[int, ...]
-"""The choices that are fixed. Their meaning is the model's."""
+"""A case, given by the choices that it fixes. The model defines what the numbers mean."""
 
 WHOLE: Case = ()
 """The undivided system."""
 
 Results = dict[Case, Result | None]
-"""The cases of a check. One has None if it has not run yet, or if its workers died."""
+"""The result of each case of a check. The result is None if the case has not run yet, or if its workers died."""
 
 WORKERS_LOST = Limit(LimitKind.MEMORY, "out of memory, or its workers were killed")
 
 CHECKSUM_BYTES = 32
 
 MIN_CASE_BYTES = 400 * MIB
-"""Fewer cases run at a time if each would get less memory. Python and its libraries need half of it."""
+"""Fewer cases run in parallel if each would get less memory than this. Python and its libraries need half of it."""
 
 
 class Splittable(Protocol):
-    """A description of a system and its properties, which can be pickled. Its `repr` identifies it in checkpoints."""
+    """A picklable description of a system and its properties. Its `repr` identifies it in checkpoints."""
 
     def parts(self, case: Case) -> Sequence[Case]:
-        """Return smaller cases that together have all behaviours of this one; none if it cannot be divided."""
+        """Return smaller cases that together contain all behaviours of `case`, or none if it cannot be divided."""
 
     def check(self, case: Case, **options: Any) -> Result:
         """Call `check` for a case, with these options."""
 
     def name(self, case: Case) -> str:
-        """Return a case in words."""
+        """Return a description of a case for progress messages."""
 
 
 class CaseTask(NamedTuple):
@@ -63,7 +63,7 @@ class CaseTask(NamedTuple):
 
 
 def run_task(task: CaseTask) -> Result:
-    is_part = task.case != WHOLE  # to count the vectors that cases share once
+    is_part = task.case != WHOLE  # parts need fingerprints, so that shared vectors are counted only once
     return task.problem.check(task.case, **asdict(task.limits), workers=task.workers, fingerprints=is_part)
 
 
@@ -73,9 +73,9 @@ def lacks_memory(result: Result | None) -> bool:
 
 
 class Checkpoint:
-    """The results of finished cases, a file for each, with a checksum. Without a directory, they are only in memory.
+    """Stores the result of each finished case in a file with a checksum, or only in memory if there is no directory.
 
-    A damaged file counts as missing, and one that cannot be written is tried again later.
+    A damaged file counts as missing. If a file cannot be written, the next `save` tries again.
     """
 
     def __init__(self, directory: Path | None, problem: Splittable, warn: Callable[[str], None]) -> None:
@@ -85,12 +85,12 @@ class Checkpoint:
         self._unsaved: dict[str, Result] = {}
 
     def _file_name(self, case: Case, memory: int | None) -> str:
-        """Return the name for a complete result (`memory` is None), or for one that was too large for this memory."""
+        """Return the file name for a complete case (`memory` is None), or for a case that exceeded `memory` bytes."""
         digest = hashlib.sha256(f"{self._problem} {case} {memory}".encode()).hexdigest()
         return f"{digest[:32]}.cell"
 
     def load(self, case: Case, memory: int | None) -> Result | None:
-        """Return the result of a case that is complete, or was too large for this memory."""
+        """Return the saved result of a case that was completed or exceeded the same memory limit, or else None."""
         return self._read(self._file_name(case, None)) or self._read(self._file_name(case, memory))
 
     def _read(self, name: str) -> Result | None:
@@ -104,7 +104,10 @@ class Checkpoint:
         return None
 
     def save(self, case: Case, memory: int | None, result: Result) -> None:
-        """Keep a result if it would be the same next time. A violation is not kept: it has values of the model."""
+        """Save a result if the case is complete or ran out of memory, because a new run would end in the same way.
+
+        A violation or a deviation is not saved, because it contains values of the model, which cannot be encoded.
+        """
         if result.complete and not (result.counterexample or result.deviation):
             self._unsaved[self._file_name(case, None)] = result
         elif memory and lacks_memory(result):
@@ -126,25 +129,25 @@ class Checkpoint:
 
 
 def checksum(name: str, encoded: bytes) -> bytes:
-    """Return the checksum of a file. It includes the name, so the file cannot count for another case."""
+    """Return the checksum of a file's name and contents, so that a file cannot be mistaken for another case's."""
     return hashlib.sha256(name.encode() + encoded).digest()
 
 
 @dataclass(frozen=True)
 class SavedResult(Result):
-    """A result without values of the model."""
+    """A result as a checkpoint stores it: without a counterexample or a deviation, which contain model values."""
 
     counterexample: None
     deviation: None = None
-    # Without a default, an older file counts as missing. It would not say whether its case was narrowed.
+    # This field has no default, so that an older file, which does not say whether its bounds were narrowed, is ignored.
     narrowings: tuple[Narrowing, ...] = field(kw_only=True)
 
 
 class CaseSplit:
     """Explores a system in cases, and divides a case again if it does not fit into memory.
 
-    `limits.max_memory` is shared by the cases that run on this machine; elsewhere it is for each case.
-    `max_states` is for each case, `max_seconds` for all. `note` gets a line for each finished case.
+    Cases that run on this machine share `limits.max_memory`, whereas each remote case gets all of it. `max_states`
+    applies to each case, and `max_seconds` to all cases together. `note` receives a line for each finished case.
     """
 
     def __init__(
@@ -163,7 +166,10 @@ class CaseSplit:
         self._budget = Budget(limits, None)
 
     def run(self, min_cases: int = 1) -> Result:
-        """Return one result for all cases. Ctrl-C makes it inconclusive, or is raised if there is none yet."""
+        """Explore all cases, and return their combined result.
+
+        After Ctrl-C, the result is inconclusive. If no case has a result yet, KeyboardInterrupt is raised instead.
+        """
         cases = [WHOLE]
         while len(cases) < min_cases and self._problem.parts(cases[0]):
             cases = self._parts_of(cases)
@@ -193,9 +199,9 @@ class CaseSplit:
         return results if any(result and result.counterexample for result in results.values()) else None
 
     def _explore(self, results: Results, max_depth: int | None = None) -> Iterator[Result]:
-        """Explore the cases of `results`; enter and yield each result.
+        """Explore the cases in `results`, and store and yield the result of each.
 
-        A case that is too large is replaced by its parts. If it has none, it runs again alone, with all memory.
+        A case that is too large is replaced by its parts. If it has no parts, it runs again alone, with all the memory.
         """
         cases = list(results)
         max_width = self._tasks.width
@@ -234,13 +240,13 @@ class CaseSplit:
         return [part for case in cases for part in self._problem.parts(case)]
 
     def _can_divide(self, case: Case) -> bool:
-        """Return whether smaller cases exist. They do not help if the libraries alone fill the memory."""
+        """Return whether a case has parts, and the memory limit leaves room for more than Python and its libraries."""
         return bool(self._problem.parts(case)) and (self._limits.max_memory or math.inf) > MIN_CASE_BYTES / 2
 
     def _run_all(
         self, cases: list[Case], width: int, memory: int | None, max_depth: int | None
     ) -> Iterator[tuple[Case, Result | None]]:
-        """Yield the results of cases: first those of the checkpoint, then the others as they finish."""
+        """Yield each case with its result: first the cases in the checkpoint, then the others as they finish."""
 
         def task_of(case: Case) -> CaseTask:
             depth = max_depth if max_depth and case != WHOLE else self._limits.max_depth
@@ -278,11 +284,11 @@ def outcome_text(result: Result | None) -> str:
 
 
 def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: str = "cases") -> Result:
-    """Return the result for a whole system. Cases without a result have ended for the reason `stop`."""
+    """Merge the results of all cases into one result. `stop` is the reason why any case has no result."""
     results = [result for result in cases if result]
     if len(cases) == 1:
         return replace(results[0], seconds=seconds)
-    main = min(results, key=precedence)  # it gives the fields that are not combined
+    main = min(results, key=precedence)  # supplies the fields that are not merged below
     found = main.counterexample
     completed = sum(result.complete for result in results)
     complete = completed == len(cases)

@@ -174,7 +174,8 @@ def _decide(
             return TourSearch(attempt.system, properties, attempt.options, tour)
         return ENGINES[attempt.mode](attempt.system, properties, attempt.options)
 
-    # All searches compare with the variables before the first search, which may already change them.
+    # Every determinism audit compares with one snapshot of the model's Python variables. It is taken before the first
+    # search, because that search may already change them.
     first_variables = cache(partial(Variables, attempts[-1].system))
     attempt, *fallbacks = attempts
     engine = new_engine(attempt)
@@ -196,12 +197,12 @@ def _decide(
 
 
 def _lacks_only_witness(engine: Engine) -> bool:
-    """Return whether a search has given up after it had shown that every invariant holds."""
+    """Return whether a search showed that all invariants hold, but could not confirm a `sometimes` property."""
     return any(engine.inconclusive_reason == may_be_unreachable(checked.name) for checked in engine.monitor.properties)
 
 
 def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
-    """Return the properties, followed by the reachability properties that they bring along. Raises UsageError."""
+    """Return the properties, followed by their attached `Property.reachability` properties. Raises UsageError."""
     properties = (given,) if isinstance(given, Property) else tuple(given)
     require_distinct_names(properties)
     brought = [checked.reachability for checked in properties if checked.reachability]
@@ -232,11 +233,12 @@ def without_garbage_collection() -> Iterator[None]:
 
 
 def _run(engine: Engine, first_variables: Callable[[], Variables]) -> None:
-    """Search and audit; record the cause of an early end as the limit. Raises ModelError."""
+    """Run a search and its audits. If they end early, store the cause in `engine.limit`. Raises ModelError."""
     engine.limit = _limit_of(partial(_search_and_audit, engine, first_variables)) or engine.limit
 
 
 def _limit_of(search: Callable[[], None]) -> Limit | None:
+    """Call `search`, and return the limit or interruption that ended it, or None if it returned normally."""
     try:
         search()
     except KeyboardInterrupt:
@@ -274,7 +276,7 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
         raise
     if engine.limit:
         return  # no verdict rests on this search
-    verify_calls()  # even if the search has given up: the next one may not see an alarm that was due to chance
+    verify_calls()  # even if the search gave up: nondeterminism may have caused an alarm that the next search misses
     # A wrong `permute` can only hide states: a counterexample is real in any case.
     if engine.uses_symmetry and semantics.system.audit and engine.visited_all and not engine.counterexample:
         engine.verify_symmetry()
@@ -288,7 +290,7 @@ def _check_start(engine: Engine) -> None:
 
 def _check_liveness(engine: Engine) -> None:
     """Decide liveness and deadlock, if the search has visited every state and found no violation."""
-    # The search does not count a state as stuck if a duplicate can change it.
+    # `engine.stuck` omits states that only a duplicate message can change, although they are deadlocks too.
     may_deadlock = engine.stuck or engine.semantics.system.network is Network.DUPLICATING
     kinds = (PropertyKind.LIVENESS, PropertyKind.NO_DEADLOCK) if may_deadlock else (PropertyKind.LIVENESS,)
     properties = [checked for checked in engine.monitor.properties if checked.kind in kinds]
@@ -374,7 +376,10 @@ def _count_cut_off(engine: Engine) -> int | None:
 
 
 def _count_stuck(engine: Engine, cut_off: int | None) -> int | None:
-    """Return the number of states without a transition. The engines also count the states that are cut off."""
+    """Return the number of states without a transition, except those that the state constraint has cut off.
+
+    Return None if the number is unknown.
+    """
     if not cut_off or engine.stuck is None:
         return engine.stuck
     has_ghost = engine.semantics.system.constraint is not None  # then one value may be part of several states
@@ -394,7 +399,7 @@ def _unused(engine: Engine) -> tuple[Unused, ...]:
 
 
 def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:
-    """Return the steps that the constraint has allowed, without the permutations that only verify the symmetry."""
+    """Return the steps that the constraint has allowed, except permuted steps that only verify the symmetry."""
     evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
     answers = engine.answers()
     steps = [(pid, before, input) for pid, before, input in answers.steps if (before, input) in evaluated]

@@ -25,9 +25,9 @@ class FirstViolation(NamedTuple):
 
 
 def execute(semantics: Semantics, events: Sequence[Event], start: GlobalState | None = None) -> list[Successor] | None:
-    """Execute events from `start` or the only initial state; return None if one of them is not possible.
+    """Execute events from `start` or the only initial state; return their results, or None if one is impossible.
 
-    Only the last event may raise.
+    The result is also None if any event but the last raises an exception.
     """
     execution = Execution(semantics, start)
     executed: list[Successor] = []
@@ -43,7 +43,7 @@ def execute(semantics: Semantics, events: Sequence[Event], start: GlobalState | 
 def first_violation(
     semantics: Semantics, properties: Sequence[Property], executed: Sequence[Successor]
 ) -> FirstViolation | None:
-    """Check the `always` properties at every state and step, and whether a step raises."""
+    """Return the first violation of an `always` property, or the first exception, in a behaviour; otherwise None."""
     monitor = Monitor([checked for checked in properties if checked.kind is PropertyKind.ALWAYS])
     before = semantics.initial()
     broken = monitor.broken_by_start(semantics.first_steps) or monitor.broken_by_state(before, 0)
@@ -79,7 +79,10 @@ def counterexample(
 
 
 def trapped(found: Counterexample, network: Network, has_goal: bool) -> Counterexample:
-    """Add the explanation that the goal is unreachable from the last state. `has_goal`: whether any state has it."""
+    """Add the explanation that the goal is unreachable from the last state of a counterexample.
+
+    `has_goal` says whether any reachable state satisfies the goal.
+    """
     if not has_goal:
         return replace(found, explanation=NEVER_TRUE)
     loss = "if all messages are lost now, " if network is Network.DUPLICATING else ""

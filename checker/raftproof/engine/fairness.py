@@ -1,9 +1,10 @@
 """The search for a fair behaviour that violates liveness, in any graph.
 
-A behaviour is *fair* if it takes each weak action that stays enabled, and each strong action that is enabled again and
-again. It can stay in a strongly connected component forever if every weak action is taken or somewhere disabled there
-(Lichtenstein and Pnueli, POPL 1985). If a strong action is enabled but not taken there, the behaviour must avoid the
-states that enable it, so the rest of the component is searched again (Emerson and Lei, 1987).
+As in TLA+, a behaviour is *fair* if it takes each weakly fair action that stays enabled, and each strongly fair action
+that is enabled infinitely often. A fair behaviour can stay in a strongly connected component forever if every weakly
+fair action is taken within the component, or disabled in one of its states (Lichtenstein and Pnueli, POPL 1985). If a
+strongly fair action is enabled but not taken there, the behaviour must avoid the states that enable the action, so the
+rest of the component is searched again (Emerson and Lei, 1987).
 """
 
 from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Sequence
@@ -13,14 +14,14 @@ N = TypeVar("N", bound=Hashable)
 Label = TypeVar("Label")
 
 Action = Hashable
-"""The unit of fairness."""
+"""Identifies a set of steps to which one fairness condition applies, like the A in WF(A)."""
 
 UNSETTLED: Action = object()
-"""Due in a loop until it has visited a state in which the goal is false."""
+"""A pseudo-action that stays in `LoopNode.due` until the loop has visited a state in which the goal is false."""
 
 
 class Lasso(NamedTuple, Generic[Label]):
-    """An endless behaviour: from a start, the stem, then the loop forever. Without a loop, the last state stays."""
+    """An infinite behaviour: `stem` leads from `start` to `loop`, which repeats forever. An empty loop stutters."""
 
     start: int
     stem: list[Label]
@@ -28,14 +29,14 @@ class Lasso(NamedTuple, Generic[Label]):
 
 
 class StemNode(NamedTuple):
-    """A state, and whether the path to it has a trigger without a later goal."""
+    """A state, and whether the path to it contains a trigger that no goal state has followed yet."""
 
     state: int
     is_due: bool
 
 
 class LoopNode(NamedTuple):
-    """A state, and the actions that the loop up to it still owes."""
+    """A state on a loop under construction, and the actions that the loop must still take or disable to be fair."""
 
     state: int
     due: frozenset[Action]
@@ -137,7 +138,7 @@ class FairSearch(Generic[Label]):
         return nx.strongly_connected_components(graph)
 
     def _fair_components(self, states: set[int], goals: Sequence[bool]) -> Iterator[set[int]]:
-        """Yield the sets of these states in which a fair behaviour can stay, and visit one without the goal."""
+        """Yield the subsets of `states` in which a fair behaviour can stay and keep visiting a non-goal state."""
         unexplored = [states - self._cut_off]
         while unexplored:
             for component in self._components(unexplored.pop()):
@@ -157,7 +158,10 @@ class FairSearch(Generic[Label]):
                     yield component
 
     def _loop(self, entry: int, component: set[int], goals: Sequence[bool]) -> list[Label]:
-        """Return a fair loop with a state that lacks the goal. It takes the due actions, the nearest first."""
+        """Return a fair loop from `entry` that stays in `component`, and visits a state in which the goal is false.
+
+        The loop is built greedily: it always goes to the nearest step that takes or disables an action that is due.
+        """
         strong = {action for state in component for action in self._enabled(state) if action in self._strong}
 
         def owed_at(state: int) -> set[Action]:

@@ -3,13 +3,13 @@
 A behaviour is *weakly fair* if it takes every action that stays enabled. The actions are: any input of one process, and
 the delivery of one message. Losses are never required. As in TLA+, a step that changes nothing does not count.
 
-Duplicates are never required either. A DUPLICATING network does not show whether a message has arrived, so the
+Nor does fairness require duplicates. A DUPLICATING network does not show whether a message has arrived, so the
 graph also records the messages that are *pending*: sent, and not delivered since.
 
 A state that a state constraint has cut off has no edges, although its actions may be enabled. It is therefore neither a
 deadlock nor a state in which a behaviour may end.
 
-`fairness` searches this graph. Fairness tells processes apart, so the graph does not use symmetry.
+The module `fairness` searches this graph. Fairness distinguishes the processes, so the graph does not use symmetry.
 """
 
 from abc import ABC, abstractmethod
@@ -38,7 +38,7 @@ VISITS_PER_BUDGET_CHECK = 1024
 
 
 class Vertex(NamedTuple):
-    """A state, and its pending messages. Only a DUPLICATING network has any."""
+    """A state and its pending messages, which were sent but not delivered since. Only DUPLICATING networks have any."""
 
     state: GlobalState
     pending: frozenset[Envelope]
@@ -171,9 +171,10 @@ class EventGraph(Behaviours[Event]):
         return self._without_ignored(state, (vertex.pending - {event.envelope}).union(sent))
 
     def _without_ignored(self, state: GlobalState, pending: frozenset[Envelope]) -> tuple[Vertex, list[Event]]:
-        """Deliver the pending messages that have no effect now; return the vertex and these deliveries.
+        """Deliver the pending messages that have no effect now, and return the vertex and these deliveries.
 
-        This is their worst moment, because a duplicate may still come later. It also keeps the graph small.
+        No violation is lost: the delivery satisfies fairness without making progress, and a duplicate can still have an
+        effect later. Delivering at once also keeps the graph small.
         """
         ignored = []
         for to, sender, message in pending:
@@ -213,7 +214,7 @@ class EventGraph(Behaviours[Event]):
         return self._states
 
     def _is_stuck(self, start: int) -> bool:
-        """Return whether the state cannot change without a duplicate. A message that is sent again is none."""
+        """Return whether only a duplicate can change the state. A message that was sent again is not a duplicate."""
 
         def edges(state: int) -> Iterator[Edge]:
             for event, to in self.edges(state):
@@ -248,7 +249,7 @@ class EventGraph(Behaviours[Event]):
 def fair_lasso(
     search: FairSearch[Label], checked: Property, states: Sequence[GlobalState]
 ) -> tuple[Lasso[Label], str] | None:
-    """Return a fair behaviour that violates a property of liveness, and why it does."""
+    """Return a fair behaviour that violates a liveness property, with an explanation, or None if it holds."""
     goal = StateEvaluator(checked)
     if checked.trigger is None:
         goals = [goal.is_true_somewhere(state) for state in states]

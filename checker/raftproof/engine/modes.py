@@ -7,13 +7,15 @@ search starts from the beginning. All but the last are plain Python, so most che
 |-----------------------------------|-----------------------------------|----------------------------------------|
 | variables mode                    | `shared_variables`                | never                                  |
 | abstraction mode, with the key    | `may_merge_states`, and a key     | at an alarm that no walk can confirm   |
-| reference mode                    | anything                          | after `MAX_REFERENCE_EVENTS`           |
+| reference mode                    | anything                          | after `MAX_REFERENCE_EVENTS` (*)       |
 | abstraction mode, without any key | `may_merge_states`, two processes | at an alarm that no walk can confirm   |
 | bfs mode                          | a single initial state            | never                                  |
 
+(*) It also gives up at the limits on states and depth, because the later searches may finish within them.
+
 Without a key, abstraction mode merges only the states that differ in nothing but their messages.
 
-The order reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
+The order depends neither on elapsed time nor on cached machine code, so a check has the same result on every machine.
 """
 
 from collections.abc import Callable, Sequence
@@ -31,9 +33,10 @@ Mode = Literal["abstraction", "bfs", "reference", "variables"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 MAX_REFERENCE_EVENTS = 50_000
-"""Reference mode gives up after this many events, unless the user has chosen it. Loading machine code takes as long.
+"""Reference mode gives up after this many events, unless the user has chosen that mode.
 
-States would be the wrong measure: on a duplicating network, a single one may have thousands of deliveries.
+These events take about as long as loading the machine code of bfs mode. The limit does not count states, because on a
+duplicating network a single state may have thousands of deliveries.
 """
 
 
@@ -78,7 +81,11 @@ def attempts_for(
 
 
 def may_merge_states(system: System, properties: Sequence[Property]) -> bool:
-    """Return whether a state with more messages can do everything that matters for a state with fewer."""
+    """Return whether states that differ only in their messages may be merged.
+
+    That is sound if messages never leave the network, so that more messages only add behaviours, and if no property
+    needs the exact state graph.
+    """
     return system.network is Network.DUPLICATING and not any(checked.kind.needs_all_states for checked in properties)
 
 

@@ -8,7 +8,7 @@ reachability properties.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import permutations
-from typing import Any, NamedTuple
+from typing import Any
 
 from raftproof.engine.result import GlobalState, PropertyResult
 from raftproof.errors import UsageError
@@ -27,22 +27,15 @@ ARGUMENTS: dict[Scope, Callable[[GlobalState], Iterable[Arguments]]] = {
 """The arguments with which a predicate is called in a state."""
 
 
-class StepRemark(NamedTuple):
-    """Whether a step violates a property, and whether it is the first witness of one."""
-
-    is_violation: bool
-    is_witness: bool
-
-
 class StateEvaluator:
-    """One property, evaluated at states."""
+    """Evaluates one property on global states, and caches the results of its predicate."""
 
     def __init__(self, checked: Property) -> None:
         self.property = checked
         self._known: dict[tuple[int, Arguments], bool] = {}
 
     def values(self, state: GlobalState) -> Iterator[bool]:
-        """Yield the result of the predicate for each process (pair, the cluster) in a state."""
+        """Yield the predicate's result for each process, each pair or the cluster, as the property's scope says."""
         # The position is part of the key: the state 0 of one process is not the state False of another.
         for position, arguments in enumerate(ARGUMENTS[self.property.over](state)):
             value = self._known.get((position, arguments))
@@ -52,21 +45,21 @@ class StateEvaluator:
             yield value
 
     def forget(self, more_than: int = 0) -> None:
-        """Clear the cache if it is larger than this."""
+        """Clear the cache if it contains more than `more_than` results."""
         if len(self._known) > more_than:
             self._known.clear()
 
     def is_true_everywhere(self, state: GlobalState) -> bool:
-        """Return whether the predicate is true of all processes (pairs, the cluster) in a state."""
+        """Return whether the predicate is true in a state for every process or pair, or for the cluster."""
         return all(self.values(state))
 
     def is_true_somewhere(self, state: GlobalState) -> bool:
-        """Return whether the predicate is true of some process (pair, the cluster) in a state."""
+        """Return whether the predicate is true in a state for some process or pair, or for the cluster."""
         return any(self.values(state))
 
 
 class Monitor:
-    """Records the first broken `always` property and the depth of each witness.
+    """Evaluates the properties of a search: reports violations, and records when `sometimes` properties are met.
 
     No property reads the network, so states with the same processes and ghost are evaluated once. Each step is
     evaluated when it is first executed.
@@ -77,7 +70,7 @@ class Monitor:
         of_steps = [StateEvaluator(checked) for checked in properties if checked.over == "step"]
         self.properties = properties
         self.witness_depth: dict[str, int] = {}
-        """The `sometimes` properties that were met, by name."""
+        """For each `sometimes` property that was met, by name, the depth of the first state or step that met it."""
         self.vacuous: list[str] = []
         """The names of the liveness properties that the state constraint would make hold for any goal."""
         self.recoverable = _of_kind(of_states, PropertyKind.RECOVERABLE)
@@ -89,10 +82,10 @@ class Monitor:
         self._missing_step = _of_kind(of_steps, PropertyKind.SOMETIMES)
         self._evaluated_states: set[tuple[Value, Value]] = set()
         self.evaluated_steps: set[tuple[int, Value, Value]] = set()
-        """Each as (pid, state, input)."""
+        """The steps that were evaluated, each as (pid, state, input)."""
 
     def broken_by_state(self, state: GlobalState, depth: int) -> str | None:
-        """Record the witnesses in a new state; return the first property that it breaks, if any."""
+        """Record the witnesses in a new state, and return the name of the first invariant that it violates, if any."""
         vector = state.vector
         if vector in self._evaluated_states:
             return None
@@ -105,7 +98,10 @@ class Monitor:
         return None
 
     def broken_by_step(self, pid: int, before: Value, input: Value, step: Step, depth: int) -> str | None:
-        """Do the same for a step of a process; `depth` is that of the state after it."""
+        """Record the witnesses in a new step, and return the name of the first property that it violates, if any.
+
+        `depth` is the depth of the state after the step.
+        """
         key = (pid, before, input)
         if key in self.evaluated_steps:
             return None
@@ -131,7 +127,7 @@ class Monitor:
             return False
 
     def broken_by_start(self, first_steps: Iterable[tuple[int, Step]]) -> str | None:
-        """Do the same for `Semantics.first_steps`."""
+        """Evaluate the steps of `Semantics.first_steps`; return the name of the first violated property, if any."""
         for pid, start in first_steps:
             broken = self.broken_by_step(pid, start.state, START, start, 0)
             if broken:
@@ -140,7 +136,7 @@ class Monitor:
 
     @property
     def vectors(self) -> int:
-        """Number of evaluated vectors of local states and ghost."""
+        """The number of distinct combinations of process states and ghost that were evaluated."""
         return len(self._evaluated_states)
 
     @property
@@ -153,15 +149,8 @@ class Monitor:
         """Return whether a property of steps may depend on process names."""
         return any(not each.property.symmetric for each in (*self._always_step, *self._missing_step))
 
-    def remark_on_step(self, before: Value, input: Value, step: Step) -> StepRemark:
-        """Return whether a step breaks a property, and whether it is a missing witness, without recording it."""
-        return StepRemark(
-            is_violation=not all(rule.property.says(before, input, step) for rule in self._always_step),
-            is_witness=any(each.property.says(before, input, step) for each in self._missing_step),
-        )
-
     def forget(self, more_than: int) -> None:
-        """Clear the caches that are larger than this. A long random walk would fill the memory otherwise."""
+        """Clear each cache with more than `more_than` entries, so that a long random walk cannot fill the memory."""
         for evaluated in (self._evaluated_states, self.evaluated_steps):
             if len(evaluated) > more_than:
                 evaluated.clear()

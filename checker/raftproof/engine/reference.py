@@ -50,7 +50,7 @@ class ReferenceSearch:
         if not self._has_ended():
             self.visited_all = True
             self._check_recoverable()
-        # The other modes store fewer states and count fewer steps, so they may finish within the same limits.
+        # As a first attempt, give up instead of reporting the limit: other modes may finish within the same limits.
         if self._max_events and self.limit and self.limit.kind in (LimitKind.STATES, LimitKind.DEPTH):
             self.inconclusive_reason = f"reference mode has reached {self.limit}"
             self.limit = None
@@ -113,7 +113,7 @@ class ReferenceSearch:
             self.growth.on_level(self.monitor.vectors, self.states, depth, partial(self._path_to_fullest, frontier))
             reached: list[GlobalState] = []
             for position, state in enumerate(frontier):
-                # The budget must not erase a limit at which `_expand` has dropped a state.
+                # Do not overwrite a limit that `_expand` has set: it dropped a state, so the search is incomplete.
                 if position % STATES_PER_BUDGET_CHECK == 0 and not self._has_ended():
                     waiting = len(frontier) - position + len(reached)
                     self.limit = self.budget.limit_reached(len(self.parents), self.transitions, depth, waiting)
@@ -183,16 +183,16 @@ class ReferenceSearch:
                 return
 
     def _after_loss(self, state: GlobalState) -> GlobalState:
-        """Return the state from which to search for the goal.
+        """Return the state from which the goal must be reachable: on a duplicating network, without any messages.
 
-        DUPLICATING has no loss events, so all messages are lost here at once. Searching from the empty network is
-        enough: a state with more messages has all its behaviours too.
+        That network has no loss events, so this method loses all messages at once. Searching from the empty network is
+        enough, because additional messages only add behaviours.
         """
         is_set = self.semantics.system.network is Network.DUPLICATING
         return state._replace(network=frozenset()) if is_set else state
 
     def _predecessors(self) -> dict[GlobalState, list[GlobalState]]:
-        """Return the predecessors of every state that is reachable after a loss; stop at a limit."""
+        """Return the predecessors of all states that are reachable from an `_after_loss` state. Stops at a limit."""
         predecessors: dict[GlobalState, list[GlobalState]] = {self._after_loss(state): [] for state in self.parents}
         unexplored = list(predecessors)
         while unexplored and not self._has_ended():
@@ -214,7 +214,7 @@ class ReferenceSearch:
     def _trap(
         self, evaluator: StateEvaluator, predecessors: dict[GlobalState, list[GlobalState]]
     ) -> GlobalState | None:
-        """Return the nearest state that cannot reach the goal after the loss, if there is one."""
+        """Return the state of least depth whose `_after_loss` state cannot reach the goal, or None if there is none."""
         can_reach = {state for state in predecessors if evaluator.is_true_somewhere(state)}
         unexplored = list(can_reach)
         while unexplored:
@@ -239,5 +239,5 @@ class ReferenceSearch:
         return counterexample(self.semantics, name, [*events, *final], start=states[-1])
 
     def _event_between(self, before: GlobalState, after: GlobalState) -> Event:
-        """Find the event again: that is needed only for one path, and saves storing an event with every state."""
+        """Return an event that leads from `before` to `after`. Recomputing it saves storing one with every state."""
         return next(successor.event for successor in self.semantics.successors(before) if successor.state == after)

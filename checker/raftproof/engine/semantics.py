@@ -21,7 +21,7 @@ from raftproof.model.networks import NETWORKS, Contents, after_consuming, after_
 from raftproof.model.system import UNHASHABLE, is_hashable, labelled, require_hashable
 
 LOCATION = "_raftproof_location"
-"""The attribute of an exception that has its file and line."""
+"""The name of the attribute in which `without_traceback` stores an exception's file and line."""
 
 
 class Successor(NamedTuple):
@@ -38,11 +38,11 @@ class Successor(NamedTuple):
 
 
 class LocalMove(NamedTuple):
-    """The result of an input for one process under a ghost. It does not depend on the other processes."""
+    """The result of an input for one process, given the ghost (the constraint's state). No other process matters."""
 
     event: Event
     step: Step | None
-    """None if the process raised `error`, or for a loss."""
+    """The step, or None if the process raised `error` or the event is the loss of a message."""
 
     ghost: Value = None
     """The ghost after the step."""
@@ -54,12 +54,13 @@ class LocalMove(NamedTuple):
 
 
 class Semantics:
-    """Computes the successors of global states. Caches the results of the system's functions.
+    """Computes the successors of global states, and caches the results of the system's functions.
 
-    Above `max_cached` results, the caches are cleared: long behaviours rarely return to the same state.
+    The caches are cleared above `max_cached` results, because long behaviours rarely return to the same state. Pids
+    share cached results only if they have the same process object.
 
-    Every value of the model passes through here before an engine compares it. Raises ModelError if two values that may
-    be compared are equal, but not identical. Processes with different objects never share a cache.
+    Every value of the model passes through this class before an engine compares it. Methods raise ModelError if two
+    values are equal but distinguishable, such as 1 and True, because a search would wrongly merge them.
     """
 
     def __init__(self, system: System, max_cached: float = math.inf) -> None:
@@ -74,17 +75,17 @@ class Semantics:
 
         # The keys are plain tuples, because a lookup is the most frequent operation of a search.
         self.cached_inputs: dict[tuple[int, Value], tuple[Value, ...]] = {}
-        """By (first pid, state)."""
+        """The inputs for each (pid, state), where the pid is taken from `same_process`."""
         self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
-        """By (first pid, state, input)."""
+        """The step for each (pid, state, input), where the pid is taken from `same_process`."""
         self.cached_moves: dict[tuple[int, Value, Value, Value], LocalMove | None] = {}
-        """By (pid, state, input, ghost). A constraint sees the pid, so moves are not shared."""
+        """The move for each (pid, state, input, ghost). A constraint sees the pid, so pids do not share moves."""
 
         self._states = {first: KnownValues("states") for first in self.same_process}
         self._inputs = {first: KnownValues("inputs") for first in self.same_process}
         self._messages = {link: KnownValues("messages") for link in product(self._states, repeat=2)}
         self.ghosts = KnownValues("ghosts")
-        self._sends: dict[Value, tuple[Send, ...]] = {}  # many steps send the same, which is stored once
+        self._sends: dict[Value, tuple[Send, ...]] = {}  # lets steps that send the same messages share one tuple
         self._numbers: dict[Envelope, int] = {}
         self._initial: GlobalState | None = None
 
@@ -104,17 +105,17 @@ class Semantics:
 
     @property
     def first_steps(self) -> list[tuple[int, Step]]:
-        """The starts that count as steps, with the input START: those with messages or outputs. Each has its pid."""
+        """The (pid, step) of each process that starts with messages or outputs. Such a step has the input START."""
         if variables_of(self.system):  # its initial states are plain values, and there may be several
             return []
         return [(pid, start) for pid, start in enumerate(self.starts) if start.sends or start.outputs]
 
     def add_state(self, pid: int, state: Value) -> None:
-        """Record a state. Raises ModelError if it equals a known one, but is not identical to it."""
+        """Record a process state. Raises ModelError if it equals a known state, but can be distinguished from it."""
         self._states[self.same_process[pid]].add(state)
 
     def add_message(self, envelope: Envelope) -> None:
-        """Do the same for a message."""
+        """Record a message. Raises ModelError if it equals a known message, but can be distinguished from it."""
         to, sender, message = envelope
         self._messages[self.same_process[to], self.same_process[sender]].add(message)
 
@@ -175,7 +176,7 @@ class Semantics:
                 yield Successor(Event(to, input, lost=True), None, state._replace(network=remaining))
 
     def _after(self, state: GlobalState, move: LocalMove, network: Contents) -> Successor:
-        """Apply a move to the global state; `network` is without the delivered message."""
+        """Apply a move to a global state. The caller has already consumed any delivered message from `network`."""
         event, step, ghost, envelopes, error = move
         if step is None:
             return Successor(event, None, None, error)
@@ -190,7 +191,7 @@ class Semantics:
         return Successor(event, step, GlobalState(processes, network, ghost))
 
     def move(self, pid: int, before: Value, input: Value, ghost: Value) -> LocalMove | None:
-        """Return the result of an input under a ghost, None if it is disabled or forbidden."""
+        """Return the result of an input, or None if it is disabled or deferred, or if the constraint forbids it."""
         key = (pid, before, input, ghost)
         try:
             return self.cached_moves[key]
@@ -224,7 +225,7 @@ class Semantics:
         return LocalMove(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
 
     def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
-        """Return the step of a process, None for a disabled input, or the exception it raised."""
+        """Return a process's step, the exception that it raised, or None for a disabled input or deferred message."""
         key = (self.same_process[pid], before, input)
         step = self.cached_steps.get(key, DEFER)  # DEFER is never cached
         if step is DEFER:
@@ -265,9 +266,10 @@ class Semantics:
 
 
 def ghost_after(answer: Value) -> Value | None:
-    """Return the constraint's ghost after a step, None if it forbids the step.
+    """Convert a constraint's answer into the ghost after a step, or None if the answer is FORBID.
 
-    Raises ModelError if it returned None: a forgotten `return` would forbid every step, and every property would hold.
+    Raises ModelError if the answer is None. Otherwise a forgotten `return` would forbid every step, and every property
+    would hold.
     """
     if answer is None:
         raise ModelError("the constraint returned None after a step: return the ghost, or FORBID to exclude the step")
@@ -276,7 +278,7 @@ def ghost_after(answer: Value) -> Value | None:
 
 
 def may_lose(system: System) -> bool:
-    """Return whether losing a message is an event. On a set, it is just never delivered."""
+    """Return whether losing a message is an event. On a duplicating network, a lost message is just never delivered."""
     return system.lossy and system.network is not Network.DUPLICATING
 
 
@@ -285,7 +287,7 @@ def call_text(process: Process, method: str, *arguments: Any) -> str:
 
 
 def fault_of(step: Any) -> str | None:
-    """Return why the result of a process is not a valid Step."""
+    """Return why the result of a process is not a valid Step, or None if it is valid."""
     if not isinstance(step, Step):
         return f"returned {step!r}: expected Step(state), Step(state, sends), None or DEFER"
     if not is_hashable(step.state):

@@ -30,7 +30,7 @@ MAX_PERMUTATIONS = 1 << 16
 """The tables store the number of a permutation in 16 bits."""
 
 MAX_PROBES = 23
-"""Up to this many other permutations, those of four processes, each step is executed under all of them."""
+"""Steps are repeated under all permutations if there are at most this many besides the identity (four processes)."""
 
 
 class AsymmetryError(ModelError):
@@ -49,7 +49,7 @@ def inverse(permutation: Permutation) -> Permutation:
 
 
 def groups_of(system: System) -> list[list[int]]:
-    """Return the pids of each process object."""
+    """Return the groups of interchangeable pids, which are the pids that share one process object."""
     groups: dict[int, list[int]] = {}
     for pid, process in enumerate(system.processes):
         groups.setdefault(id(process), []).append(pid)
@@ -89,12 +89,12 @@ def permutations_of(system: System) -> Iterator[Permutation]:
 
 
 class Symmetry:
-    """All permutations of a system's processes; only the identity if symmetry is not used.
+    """The permutations of a system's processes, or only the identity if symmetry is not used.
 
-    The identity is number 0 in `permutations`. Every step is executed again under `step_probes`: the numbers of all
-    other permutations of a small system, and of all exchanges of two processes in a larger one. With
-    `tells_steps_apart`, predicates over steps may depend on process names, so all permutations are used. After a
-    search, `raftproof.engine.audit.orbits` verifies the others.
+    The identity is number 0 in `permutations`. `step_probes` lists the numbers of the permutations under which steps
+    are executed again: all other permutations in a small system, and all swaps of two processes in a larger one. If
+    `tells_steps_apart` says that step properties may depend on process names, it always lists all other permutations.
+    With `System.audit`, the engines verify the remaining permutations after the search.
     """
 
     def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
@@ -112,7 +112,7 @@ class Symmetry:
         self.generators = list(generators(system)) if self.is_used else []
 
     def products(self, first: int) -> list[int]:
-        """Return the numbers of the compositions of permutation `first` with each permutation after it."""
+        """Return, for each permutation, the number of the composition that applies `first` and then that one."""
         if first not in self._products:
             done = self.permutations[first]
             self._products[first] = [self.number_of[compose(second, done)] for second in self.permutations]
@@ -168,7 +168,7 @@ class Symmetry:
         raise AsymmetryError(f"{text}; {REMEDY}")
 
     def is_permuted(self, step: Step | None, permutation: Permutation, permuted: Step | None) -> bool:
-        """Return whether the second step is the permuted first one, ignoring irrelevant order."""
+        """Return whether permuting `step` yields the state and messages of `permuted`, in any equivalent order."""
         if step is None or permuted is None:
             return step is permuted
         sends = tuple([Send(permutation[to], self.value(message, permutation)) for to, message in step.sends])
@@ -179,6 +179,6 @@ class Symmetry:
 
 
 def comparable(step: Step, network: Network) -> tuple[Value, Contents]:
-    """Return the state and messages of a step, without a message order that has no effect."""
+    """Return the state and messages of a step, in a form that keeps the order of messages only if the network does."""
     envelopes = (Envelope(to, 0, message) for to, message in step.sends)
     return step.state, after_send(NETWORKS[network], frozenset(), envelopes)

@@ -34,7 +34,10 @@ NO_NETWORK: frozenset[Value] = frozenset()
 
 
 def is_plain_variables(system: System) -> bool:
-    """Return whether a system is as `shared_variables` returns it. This search cannot apply an action constraint."""
+    """Return whether a system is an unmodified `shared_variables` model, which variables mode requires.
+
+    In particular, this mode cannot apply an action constraint.
+    """
     return (
         variables_of(system) is not None and system.fair_inputs and system.constraint is None and system.permute is None
     )
@@ -62,7 +65,7 @@ class VariablesSearch(Behaviours[int]):
         self.visited_all = False
         self.depth = 0
         self._states: list[Value] = []
-        """In the order in which they were found; the initial ones are first."""
+        """All states in the order in which they were found, beginning with the initial states."""
         self._process = process
         self._limits = options.limits
         self._checks_steps = any(each.over == "step" for each in properties)
@@ -70,7 +73,7 @@ class VariablesSearch(Behaviours[int]):
         self._actions = array("i")
         self._targets = array("q")
         self._first_edge = array("q", [0])
-        """The edges of an expanded state n begin at this position, and end at that of n + 1."""
+        """The edges of an expanded state n are `range(_first_edge[n], _first_edge[n + 1])`."""
         self._visits = 0
 
     @property
@@ -140,7 +143,7 @@ class VariablesSearch(Behaviours[int]):
         self.budget.require_within_limits(self.states, self.transitions, self.depth, waiting)
 
     def _add(self, state: Value) -> str | None:
-        """Add a new state; return the invariant that it breaks."""
+        """Add a new state, and return the name of the first invariant that it violates, if any."""
         if self.states == self._limits.max_states:
             raise LimitError(Limit.at(LimitKind.STATES, self.states))
         depth = self.depth + (self.states >= len(self._process.starts))
@@ -166,7 +169,7 @@ class VariablesSearch(Behaviours[int]):
         self._first_edge.append(len(self._targets))
 
     def _take(self, source: int, action: int, after: Value) -> str | None:
-        """Add an edge, unless it changes nothing; return the property that the step or its new state breaks."""
+        """Add an edge, unless it changes nothing; return the name of a property that the step or new state violates."""
         broken = None
         if self._checks_steps:
             name = self._process.names[action]
@@ -204,7 +207,7 @@ class VariablesSearch(Behaviours[int]):
         return self._process.names[self._actions[edge]], self._states[self._targets[edge]]
 
     def _replay(self, name: str, start: int, path: Sequence[int], *last: tuple[str, Value]) -> Counterexample:
-        """Execute some edges again, and perhaps a last action with its successor."""
+        """Execute a path again, followed by the (action, successor) in `last`, and return it as a counterexample."""
         state = self._states[start]
         events = []
         for action, after in (*map(self._transition, path), *last):
@@ -249,6 +252,7 @@ class VariablesSearch(Behaviours[int]):
         )
 
     def _ancestors(self, states: list[int]) -> set[int]:
+        """Return all states from which one of `states` is reachable, including `states` themselves."""
         predecessors: list[list[int]] = [[] for _ in self._states]
         for source in range(self.states):
             for _, target in self.edges(source):
@@ -263,4 +267,5 @@ class VariablesSearch(Behaviours[int]):
 
 
 def whole(state: Value) -> GlobalState:
+    """Wrap the values of the shared variables in a global state with one process, no messages and no ghost."""
     return GlobalState((state,), NO_NETWORK, None)

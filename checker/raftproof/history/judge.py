@@ -45,13 +45,13 @@ from raftproof.history.watches.search import WatchSearch
 from raftproof.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
 
 MAX_CONFIGURATIONS = 2_000_000
-"""Limit for a search. Most histories need thousands."""
+"""The default limit on the configurations that a search may visit. Most histories need only thousands."""
 
 MAX_EXPLANATION_STEPS = 500_000
-"""Limit in configurations and operations for finding the first impossible event, and again for shrinking."""
+"""The limit on configurations and operations for finding the first impossible event. Shrinking has the same limit."""
 
 STEPS_PER_CHECK = 1024
-"""Steps of a search for anomalies between two checks of the limits of time and memory."""
+"""The number of steps that a search for anomalies takes between two checks of the time and memory limits."""
 
 AIMS = {
     LINEARIZABLE: "linearizability",
@@ -157,7 +157,7 @@ def judge_history(
 
 
 def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
-    """Add what was not checked to a judgement without a violation, and add the gaps if it is still accepted."""
+    """Return a judgement that has no violation with its inconclusive reasons added or, if there are none, its gaps."""
     conditions = (*judgement.open_conditions, *open_doubts(judgement.doubts, allow))
     if conditions:
         return replace(judgement, open_conditions=conditions, gaps=())
@@ -175,7 +175,7 @@ def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> H
 
 
 def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
-    """Return the judgement of a history in which no check finds a fault. Raises UsageError."""
+    """Return the judgement that applies if no check finds a violation. Raises UsageError for a bad `consistency`."""
     consistency = consistency or model.consistencies[0]
     if consistency not in model.consistencies:
         advice = f"the model {model.name} has {', '.join(model.consistencies)}"
@@ -202,7 +202,7 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
 
 @dataclass(frozen=True)
 class HistoryJudge:
-    """The checks, with their common limits. Each takes a judgement that accepts, and returns it with its findings.
+    """Runs the checks under shared limits. Each check takes an accepting judgement and returns it with any findings.
 
     `value_text` writes a value in the format of the history, for advice that the user can copy.
     """
@@ -212,9 +212,10 @@ class HistoryJudge:
     value_text: Callable[[Any], str]
 
     def decide(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
-        """Return the answer for a history.
+        """Check the history of the `blank` judgement, and return the judgement with its verdict.
 
-        If its times contradict the order of its lines, either may be wrong. Then both orders must give one verdict.
+        If the timestamps contradict the order of the lines, either order may be wrong. Both orders are then checked,
+        and the result is inconclusive if they disagree. A violation stands if the check by timestamps is inconclusive.
         """
         by_line = self._check_all(blank, shrink)
         sorted_history = None if by_line.open_conditions else in_order_of_time(blank.history)
@@ -268,7 +269,7 @@ class HistoryJudge:
             steps += more
             if self.max_configurations and steps > self.max_configurations:
                 raise LimitError(Limit(LimitKind.STATES, f"max_configurations={self.max_configurations}"))
-            if steps % STEPS_PER_CHECK < more:  # a multiple was passed
+            if steps % STEPS_PER_CHECK < more:  # the count has just passed a multiple of STEPS_PER_CHECK
                 self.budget.require_within_limits(steps, 0, 0, judgement.checked)
 
         try:
@@ -328,7 +329,10 @@ class HistoryJudge:
         return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
-        """Search all parts. A guide allows fewer steps than the model, so it is faster, but it can only accept."""
+        """Search each part for a linearization, first with the `guide` model if there is one.
+
+        A guide allows fewer steps than the real model, so its search is faster, but only its acceptance is conclusive.
+        """
         groups = [part.calls for part in parts]
         if guide:
             results = search_all(groups, ModelSteps(guide), self.budget, self.max_configurations)
@@ -338,9 +342,9 @@ class HistoryJudge:
 
 
 def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:
-    """Return a history in which each stale read is an ordinary one that was invoked long ago.
+    """Return the history with each stale read turned into an ordinary read that was invoked long ago.
 
-    So it may return any state that the store had before its response, but no other.
+    Such a read may then return any state that the store had before the read's response, but no other state.
     """
     stale = [call for call in history.calls if call.is_stale and call.completed is not None]
     if not stale:

@@ -21,11 +21,11 @@ These reductions speed up the search without changing its answer:
 - An open read that is possible now takes effect at once: a linearization with the read at a later place remains valid
   if the read is moved here. (This is not true for a write of the current value, which may change something later.)
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
-- If two configurations are equal except that one has used more operations of unknown outcome, it can do nothing that
-  the other cannot. In the rounds, the other one is found first.
-- The model leaves out operations that were never seen, and gives those that were a deadline: `Model.simplified`.
+- A configuration is skipped if an otherwise equal one has used only a subset of its operations of unknown outcome,
+  because it can do nothing new. The rounds find the configuration with the smaller set first.
+- `Model.simplified` drops writes of unknown outcome that no client observed, and gives observed writes a deadline.
 
-Two shortcuts end a long search of a register: `unique_values`, and a read that is plainly stale.
+Two shortcuts can end a long search of a register's history: `Model.unique_values` and `Model.is_plainly_stale`.
 
 Operations with a result are called *known*; the others, which timed out or crashed their client, *unknown*. Sets of
 operations are integers with a bit for each, because the search hashes and compares millions of them.
@@ -47,19 +47,19 @@ from raftproof.history.unique_values import UniqueValues
 from raftproof.history.values import distinct
 
 CONFIGURATIONS_PER_CHECK = 256
-"""Configurations between two checks of the limits of time and memory."""
+"""The number of configurations that the search visits between two checks of the time and memory limits."""
 
 FIRST_TURN_SIZE = 256
-"""Configurations in the first turn of each part. Later turns double."""
+"""The number of configurations in each group's first turn in `search_all`. Each later turn is twice as long."""
 
 PRICE = 8
 """In the greedy order, an operation of unknown outcome costs as much as this many completions."""
 
 DELAY = 16
-"""It waits for this many more, unless it makes an open operation possible at once."""
+"""The extra cost, in completions, of an operation of unknown outcome that enables no open operation at once."""
 
 GREEDY_STEPS = 10_000
-"""After this many configurations without progress, the greedy order gets only every fourth."""
+"""After this many configurations without progress, the greedy order chooses only every fourth configuration."""
 
 MAX_FURTHEST = 64
 """Number of configurations at the furthest event that are kept for the report."""
@@ -68,7 +68,7 @@ INITIAL_STATE = 0
 """The number of the model's initial state."""
 
 IMPOSSIBLE = -1
-"""In place of the number of a state: the model does not allow the step."""
+"""Used instead of a state's number when the model does not allow a step."""
 
 
 @dataclass(slots=True, eq=False)
@@ -76,11 +76,11 @@ class SearchConfiguration:
     """A point of the search. The first four fields decide its future; the last two record how it was reached.
 
     Attributes:
-        position: How many completions are passed. Their operations have all taken effect.
+        position: How many completions the search has passed. The operations of these completions have all taken effect.
         pending: The open known operations that have not taken effect. Bit `n` is the operation of completion
             `position + n`, so the integer stays small in a long history. Bit 0 is always set.
         state: The number of the model's state, see `ModelSteps`.
-        used: The unknown operations that have taken effect. Bit `n` is the one that was invoked as number `n`.
+        used: The unknown operations that have taken effect. Bit `n` is the nth of them in order of invocation.
         call: The operation that took effect last; None at the start.
         parent: The configuration before that operation; None at the start.
     """
@@ -103,9 +103,9 @@ class SearchConfiguration:
 
 
 class ModelSteps:
-    """The states of a model as numbers, and its steps, shared by all searches of a history.
+    """Numbers the states of a model and caches its steps, for all searches of one history.
 
-    The search takes the same step from the same state again and again. With this cache, the model computes it once.
+    The search takes the same step from the same state many times. With this cache, the model computes each step once.
     """
 
     def __init__(self, model: Model) -> None:
@@ -116,7 +116,7 @@ class ModelSteps:
         self.number(model.initial())
 
     def number(self, state: State) -> int:
-        """Return the number of a state. States that the model cannot tell apart share one."""
+        """Return the number of a state. States that the model cannot tell apart share a number."""
         try:
             number = self._numbers.setdefault(self.model.observable(state), len(self.states))
         except TypeError as error:
@@ -135,7 +135,7 @@ class ModelSteps:
 
 
 class Effect(dict[int, int]):
-    """The state after a request with a result, by the state before it; IMPOSSIBLE if the model does not allow it.
+    """Maps the state before an operation to the state after it, or to IMPOSSIBLE if the model forbids its result.
 
     This is a dictionary, not a function, so that a step that was computed before costs only a lookup.
     """
@@ -161,7 +161,7 @@ class Effect(dict[int, int]):
 
 @dataclass(slots=True)
 class EqualWrites:
-    """Unknown operations with the same request. `members` has their bits, as in `SearchConfiguration.used`."""
+    """Unknown operations with the same request. `members` is their bit set, as in `SearchConfiguration.used`."""
 
     effect: Effect
     members: int = 0
@@ -177,7 +177,7 @@ class SearchResult:
         blocked: If there is no linearization: the first operation whose completion no configuration passes.
         configurations: How many configurations the search has in memory.
         inconclusive_reason: The limit that stopped the search, or "".
-        is_searched: False if unique values gave the answer. `furthest` then has only an order.
+        is_searched: False if `UniqueValues` gave the answer. Only the `order` of `furthest` is then meaningful.
     """
 
     linearizable: bool | None
@@ -189,7 +189,7 @@ class SearchResult:
 
     @cached_property
     def order(self) -> tuple[ClientCall, ...]:
-        """A linearization, or one of the longest partial ones."""
+        """A linearization or, if none was found, one of the longest partial linearizations."""
         return max((configuration.order() for configuration in self.furthest), key=len, default=())
 
     def states(self, model: Model) -> Iterator[State]:
@@ -242,11 +242,11 @@ def search_all(
 
 
 Candidates = tuple[int, int, Iterator[SearchConfiguration]]
-"""The next configurations after one, behind their cost and a falling serial number: an item of a heap."""
+"""A heap item: a cost, a decreasing serial number that breaks ties, and the successors of one configuration."""
 
 
 class LinearizationSearch:
-    """One search, which can be interrupted. `calls` are in the order of their invocations."""
+    """A resumable search for a linearization of `calls`, which must be in the order of their invocations."""
 
     def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
         self._calls = calls
@@ -264,7 +264,7 @@ class LinearizationSearch:
         invocations = [call.invoked for call in self._unknown]
         self._unknown_count_at = [bisect_left(invocations, call.end) for call in self._known]
 
-        # By (position, pending, state): the values of `used` with which it was reached.
+        # For each (position, pending, state), the values of `used` with which the search has reached it.
         self._seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
         self._rounds: list[Candidates] = []
         self._greedy: list[Candidates] = []
@@ -308,7 +308,7 @@ class LinearizationSearch:
         return SearchResult(False, self._furthest, blocked, configurations=self.configurations)
 
     def with_shortcuts(self, undecided: SearchResult) -> SearchResult:
-        """Return the answer of a shortcut for registers, or else the result so far."""
+        """Return the result of a shortcut for registers if one decides the history, and otherwise `undecided`."""
         if self._unique_values:
             order = self._unique_values.linearization()
             blocked = None if order is not None else self._unique_values.first_impossible()
@@ -327,7 +327,7 @@ class LinearizationSearch:
         return self._steps.model.unique_values(self._calls)
 
     def _explore(self) -> Iterator[SearchConfiguration]:
-        """Yield all reachable configurations. Both heaps have the same iterators, so no step is taken twice."""
+        """Yield all reachable configurations. The two heaps share their iterators, so no step is taken twice."""
         found: SearchConfiguration | None
         found = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
         self._is_new(found.position, found.pending, found.state, found.used)
@@ -339,7 +339,7 @@ class LinearizationSearch:
             heap = self._greedy if self._unknown_writes and (stuck < GREEDY_STEPS or stuck % 4 == 0) else self._rounds
             if not heap:
                 return
-            found = next(heap[0][-1], None)  # what it pushes costs more, so it stays at the top
+            found = next(heap[0][-1], None)  # anything this iterator pushes costs more, so the iterator stays on top
             if found is None:
                 heappop(heap)
 
@@ -370,7 +370,7 @@ class LinearizationSearch:
             heappush(self._greedy, (PRICE * unknown + delay - position, serial, steps))
 
     def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:
-        """Record a configuration. Return False if an equal one was found before, or one that has used less."""
+        """Record a configuration, unless it was already reached with a subset of `used`. Return whether it is new."""
         # This takes the fields, not the record, because most candidates are not new and need no record.
         key = (position, pending, state)
         others = self._seen.get(key, ())
@@ -383,21 +383,21 @@ class LinearizationSearch:
     def _known_steps(
         self, before: SearchConfiguration, postpone_unknown: Callable[[SearchConfiguration], None]
     ) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations after an open operation. The first to complete is tried first.
+        """Yield the new configurations in which one more open operation has taken effect, in order of completion.
 
-        If operations of unknown outcome are a choice as well, `postpone_unknown` is called.
+        Unless a read is possible now, `postpone_unknown` is called to schedule the operations of unknown outcome.
         """
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
         rest = before.pending
         while rest:
-            bit = (rest & -rest).bit_length() - 1  # the lowest one
+            bit = (rest & -rest).bit_length() - 1  # the lowest set bit
             rest &= rest - 1
             effect = self._effects[before.position + bit]
             if not effect.is_read:
                 choices.setdefault(effect.number, bit)
             elif effect[state] == state:
-                choices = {effect.number: bit}  # a possible read is the only choice, also in later rounds
+                choices = {effect.number: bit}  # a possible read is the only choice, even in later rounds
                 break
         else:
             postpone_unknown(before)
@@ -417,7 +417,7 @@ class LinearizationSearch:
                 yield SearchConfiguration(position, pending, after, before.used, call, before)
 
     def _helpful_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations after an unknown operation that makes an open one possible."""
+        """Yield the new configurations after an unknown operation that makes a blocked open operation possible."""
         pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
         blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
         if blocked:
@@ -426,7 +426,10 @@ class LinearizationSearch:
     def _unknown_steps(
         self, before: SearchConfiguration, blocked: Sequence[Effect] = ()
     ) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations after one more unknown operation; with `blocked`, if one is then possible."""
+        """Yield the new configurations in which one more unknown operation has taken effect.
+
+        If `blocked` is given, yield only the configurations in which at least one of those effects is possible.
+        """
         invoked = (1 << self._unknown_count_at[before.position]) - 1
         unused = invoked & ~before.used
         for writes in self._hinted(before, unused) if self._hints else self._unknown_writes:
@@ -436,7 +439,8 @@ class LinearizationSearch:
             after = writes.effect[before.state]
             if after in (before.state, IMPOSSIBLE) or (blocked and all(each[after] == IMPOSSIBLE for each in blocked)):
                 continue
-            # All of them have begun, so any will do. Hints prefer recent ones, and must see when one is used.
+            # These equal writes have all been invoked, so any of them will do. With hints, take the latest write,
+            # because the hints prefer recent writes and must see that the write they chose has been used.
             chosen = 1 << (free.bit_length() - 1) if self._hints else free & -free
             used = before.used | chosen
             if self._is_new(before.position, before.pending, after, used):
@@ -480,7 +484,7 @@ def opened_operations(known: Sequence[ClientCall]) -> list[int]:
 
 
 def equal_writes(unknown: Sequence[ClientCall], steps: ModelSteps) -> list[EqualWrites]:
-    """Group unknown operations by their requests. Reads are left out: without a result, they explain nothing."""
+    """Group unknown operations by their requests. Reads are skipped: without a result, they explain nothing."""
     groups: dict[int, EqualWrites] = {}
     for number, call in enumerate(unknown):
         effect = steps.effect(call)

@@ -30,7 +30,7 @@ StateConstraint = Callable[[Any], bool]
 Fairness = Literal["none", "weak", "strong"]
 
 MAX_ALTERNATIVES = 10_000_000
-"""Of the initial states, and of the successors by one action. A generator may have no end."""
+"""The maximum number of initial states, and of successors by one action. It stops a generator that never ends."""
 
 
 class FairAction(NamedTuple):
@@ -41,11 +41,11 @@ class FairAction(NamedTuple):
 
 
 class ActionProcess:
-    """The actions as attributes, where the audit of variables finds their globals and closures."""
+    """Stores the actions as attributes, so that the determinism audit can find their globals and closures."""
 
 
 class SharedVariables:
-    """The only process of such a model. An input is the name of an action, or an `ActionChoice` of a successor.
+    """The single process of a `shared_variables` model. Its inputs are the names of actions, or `ActionChoice`s.
 
     A state that violates the state constraint is *cut off*: it has no inputs, so every engine checks its invariants and
     goes no further. Unlike a state without enabled actions, it is not the end of a behaviour; see `engine.liveness`.
@@ -83,7 +83,7 @@ class SharedVariables:
                 choices = dict.fromkeys(ActionChoice(name, after) for after in valid(name, state, answer))
             except (MemoryError, ModelError):
                 raise
-            except Exception:  # the step raises again, and is then reported with its path
+            except Exception:  # `step` will raise it again, and the checker then reports a counterexample
                 is_choice = False
             yield from choices if is_choice and choices else (name,)
 
@@ -109,12 +109,12 @@ class SharedVariables:
         return not truth_value(answer, "the state constraint")
 
     def successors(self, name: str, state: Value) -> Sequence[Value]:
-        """Return the states after an action. Raises ModelError for an invalid one, and any error of the action."""
+        """Return the states after an action. Raises ModelError if one is invalid, and passes on the action's errors."""
         return valid(name, state, vars(self.actions)[name](state))
 
 
 def valid(name: str, state: Value, answer: Any) -> Sequence[Value]:
-    """Return the successors in the answer of an action. Raises ModelError."""
+    """Return the successor states that an action has returned or yielded. Raises ModelError if one is invalid."""
     if answer is None:
         return ()
     successors = listed(answer, f"the action {name}") if type(answer) is GeneratorType else (answer,)
@@ -260,7 +260,7 @@ def state_constraint_name(system: System) -> str | None:
 
 
 def fairness_text(system: System) -> str:
-    """Return what liveness assumes of a system, in words."""
+    """Describe the fairness assumptions under which the liveness properties of a system are checked."""
     process = variables_of(system)
     if not system.fair_inputs:
         return "weak fairness of each process and each message delivery"

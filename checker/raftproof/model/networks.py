@@ -6,7 +6,7 @@ from typing import Any
 from raftproof.model.system import Envelope, Network
 
 Contents = frozenset[Any]
-"""A network as a value; see `raftproof.engine.result.GlobalState`."""
+"""The messages in a network as an immutable value, which `raftproof.engine.result.GlobalState` stores."""
 
 
 class SetNetwork(set[Envelope]):
@@ -16,7 +16,7 @@ class SetNetwork(set[Envelope]):
         return self
 
     def consume(self, _: Envelope) -> bool:
-        """Use up a delivered or lost message; return whether the network has changed. This network keeps it."""
+        """Remove a delivered or lost message, and return whether the network has changed. A set never removes any."""
         return False
 
     def send(self, envelopes: tuple[Envelope, ...]) -> bool:
@@ -81,7 +81,7 @@ NETWORKS: dict[Network, NetworkClass] = {
 
 
 def in_flight(network: Network, contents: Contents) -> list[Envelope]:
-    """Return all messages, in an order that keeps that of each queue and does not depend on hashes."""
+    """Return all messages in a reproducible order. On a FIFO network, the messages of each queue keep their order."""
     items = sorted(contents, key=repr)
     if network is Network.FIFO:
         return [Envelope(to, sender, message) for (to, sender), messages in items for message in messages]
@@ -99,7 +99,7 @@ def size(network: Network, contents: Contents) -> int:
     return sum(len(messages) for _, messages in contents)
 
 
-# The same operations on values. A set is its own value, so it needs no conversion.
+# The same operations on immutable `Contents`. The contents of a `SetNetwork` are already a set, and need no conversion.
 
 
 def deliverable(network: NetworkClass, contents: Contents) -> Iterable[Envelope]:

@@ -7,7 +7,7 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 from msgspec import Struct
 
 Value = Hashable
-"""States, inputs, messages, ghosts: immutable, with equality and hash of all their content."""
+"""A state, input, message or history variable. It must be immutable, and compare and hash by all of its content."""
 
 
 class Send(NamedTuple):
@@ -25,14 +25,14 @@ class Deliver(Struct, frozen=True, cache_hash=True):
 
 
 class ActionChoice(Struct, frozen=True, cache_hash=True):
-    """The input of an action that yields its successors, with one of them. Properties get only its name."""
+    """The input that picks one successor `state` of a nondeterministic action. Properties see only the action name."""
 
     action: str
     state: Value
 
 
 def as_named(input: Any) -> Any:
-    """Return an input as properties and reports see it."""
+    """Return an input as properties and reports see it: an `ActionChoice` becomes the name of its action."""
     return input.action if type(input) is ActionChoice else input
 
 
@@ -74,7 +74,7 @@ class Start(enum.Enum):
 
 
 START: Final = Start.START
-"""The input that a constraint and a property of steps see for a process that starts with messages or outputs."""
+"""The input that constraints and step properties see when a process sends messages or produces outputs at startup."""
 
 
 class Process(Protocol):

@@ -41,7 +41,7 @@ class Envelope(NamedTuple):
 
 
 METHODS = {"initial": ("pid",), "inputs": ("state",), "step": ("state", "input")}
-"""Those of a process, with their parameters."""
+"""The methods that a process must define, with their parameters."""
 
 UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
 
@@ -66,7 +66,7 @@ class Prohibition(enum.Enum):
 
 
 FORBID: Final = Prohibition.FORBID
-"""Returned by a constraint, instead of a ghost, to forbid a step."""
+"""A constraint returns this value, instead of the next value of its history variable, to forbid a step."""
 
 
 class ActionConstraint(Protocol):
@@ -163,7 +163,7 @@ class LabelledConstraint(ABC):
 
 
 class UnknownStep(Step):
-    """The step of a process that raised. Reading it raises, because a guessed step could hide the exception."""
+    """Stands in for the step of a process that raised. Reading it raises, because a guess could hide the exception."""
 
     def _refuse(self, *_: Any) -> NoReturn:
         raise LookupError("the process raised, so there is no step")
@@ -179,7 +179,7 @@ class UnknownStep(Step):
 
 
 class WholeStepLabels(LabelledConstraint):
-    """A plain constraint in two parts: the label is the whole step."""
+    """Adapts an `ActionConstraint` to the `LabelledConstraint` interface, by using the whole step as its label."""
 
     def __init__(self, constraint: ActionConstraint) -> None:
         self._constraint = constraint
@@ -193,7 +193,7 @@ class WholeStepLabels(LabelledConstraint):
 
 
 def labelled(constraint: ActionConstraint) -> LabelledConstraint:
-    """Return any constraint in two parts, so that the engines need to know only that form."""
+    """Return any constraint as a `LabelledConstraint`, so that the engines need to support only that interface."""
     return constraint if isinstance(constraint, LabelledConstraint) else WholeStepLabels(constraint)
 
 

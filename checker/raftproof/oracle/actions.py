@@ -54,15 +54,15 @@ class Append(msgspec.Struct, frozen=True, gc=False):
     commit: int
 
     def without_known_entries(self, log: SpecLog) -> "Append":
-        """Return a snapshot without the entries that a log already has."""
+        """Return this snapshot without the leading entries that `log` already contains."""
         common = log.first_difference(self.entries) - 1
         return replace(self, entries=self.entries.part(common, self.entries.last), prev_term=log.term_at(common))
 
 
 class PlacedEntry(LogEntry):
-    """An entry of a log: the index of the last configuration change up to it, and the configuration after it.
+    """A log entry, with the index of the last configuration change up to the entry, and the resulting configuration.
 
-    The configuration is None as long as no server has applied the change: etcd's entries do not contain it.
+    The configuration is None until some server has applied the change, because etcd's entries do not contain it.
     """
 
     changed_at: int
@@ -86,7 +86,7 @@ class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not a
 
 
 OnDeviation = Callable[[StepViolation], None]
-"""Receives each false guard. If it returns, the action is taken all the same."""
+"""A callback that receives each false guard. If the callback returns, the action is taken anyway."""
 
 
 def raise_violation(violation: StepViolation) -> None:
@@ -94,11 +94,11 @@ def raise_violation(violation: StepViolation) -> None:
 
 
 LeadsTo = Callable[[Any, TraceConfiguration, TraceConfiguration], bool]
-"""Given the change in an entry, the members before and the members after: whether the change has this result."""
+"""A function that says whether a change (first argument) turns the old members (second) into the new ones (third)."""
 
 
 def names_the_members(change: Any, before: TraceConfiguration, after: TraceConfiguration) -> bool:
-    """The `LeadsTo` for entries that contain the whole new configuration."""
+    """Implement `LeadsTo` for entries that contain the whole new configuration."""
     return bool(change == after)
 
 
@@ -118,7 +118,7 @@ class ActionEvaluator:
     """The constants and the shared variables of the specification in one cluster. Compiled actions read them.
 
     Attributes:
-        when_appended: Whether a configuration counts as soon as it is in the log, not only once it is applied.
+        when_appended: Whether a configuration takes effect when it is appended, rather than when it is applied.
         servers: The names of all known servers.
         reached: The terms in which some server has started an election.
         changed_at: Returns the index of the last configuration change in the log of a server, up to an index.
@@ -131,7 +131,7 @@ class ActionEvaluator:
         quorums: Mapping[str, Callable[..., bool]] | None = None,
         changed_at: Callable[[SpecServer, int], int] = last_change,
     ) -> None:
-        """`quorums` replaces constants of the specification. Without it, majorities elect and commit."""
+        """Use `quorums` to override the specification's quorum predicates, which are majorities by default."""
         quorums = quorums or {}
         self.leads_to = leads_to
         self.when_appended = when_appended
@@ -147,14 +147,14 @@ class ActionEvaluator:
             self.servers.append(server)
 
     def configured(self, server: SpecServer) -> SpecServer:
-        """Return a server with the last configuration in its log, if that counts."""
+        """Return `server` with the last configuration in its log in effect, if changes take effect when appended."""
         if not self.when_appended:
             return server
         members = server.configuration_at(server.log.last_change(server.log.last))
         return server if members is None or members is server.configuration else replace(server, configuration=members)
 
     def placed(self, server: SpecServer, entry: LogEntry) -> PlacedEntry:
-        """Return an entry with the facts that the specification attaches to it at the end of a server's log."""
+        """Return `entry` with the configuration fields that it would have if it were appended to `server`'s log."""
         if entry.change is not None:
             server = replace(server, log=server.log.followed_by([entry]))
         placed = PlacedEntry(*entry)
@@ -204,7 +204,7 @@ def with_matches(matches: tuple[tuple[str, int], ...], assigned: Mapping[str, in
 
 
 def with_entries(log: SpecLog, last: int, assigned: Mapping[int, LogEntry]) -> SpecLog:
-    """Return a log that ends at `last`. The assigned entries are consecutive, and its last ones."""
+    """Return `log` changed to end at `last`. The `assigned` entries are consecutive, and become its last entries."""
     return log.cut(last - len(assigned)).followed_by(assigned.values()) if assigned else log.cut(last)
 
 
@@ -212,10 +212,10 @@ CompiledAction = Callable[
     [ActionEvaluator, str, SpecServer, Fact | None, Append | None, Mapping[str, Any], OnDeviation],
     tuple[SpecServer, tuple[Fact, ...]],
 ]
-"""Takes an action; returns the next state of the server and the facts that it sends.
+"""A function that takes one action, and returns the server's next state and the facts that the server sends.
 
-The arguments: the cluster, the name and the state of the server, the received fact, the received AppendEntries (for the
-action AppendEntries, the sent one), the action's other parameters, and the receiver of false guards.
+Its arguments are the cluster, the server's name, the server's state, the received fact, the received AppendEntries (or
+the sent message, for the action AppendEntries), the action's other parameters, and the callback for false guards.
 """
 
 

@@ -36,7 +36,7 @@ from raftspec.logic import (
 )
 
 SINGLE_VALUES = ("current_term", "candidate", "leader", "commit_index", "applied")
-"""Variables with one value for each server: fields of `SpecServer` with the same name."""
+"""The variables that hold one value per server. Each is stored in the `SpecServer` field of the same name."""
 
 FUNCTIONS = {
     **{name: f"server.{name}" for name in SINGLE_VALUES},
@@ -65,7 +65,10 @@ FUNCTIONS = {
     "first_configuration": "server.first_configuration",
     "when_appended": "cluster.when_appended",
 }
-"""The value of each function of the specification; {0} and {1} are its arguments. Other messages are a `Fact`."""
+"""The Python expression for each function of the specification, in which {0} and {1} stand for the arguments.
+
+A message that is not listed here is represented as a `Fact`.
+"""
 
 ENTRY_FIELDS = {
     ("term_of", "log"): "log.term_at({1})",
@@ -73,7 +76,7 @@ ENTRY_FIELDS = {
     ("changed_at", "log"): "cluster.changed_at(server, {1})",
     ("configuration_of", "log"): "server.configuration_at(cluster.changed_at(server, {1}))",
 }
-"""The same for a function of a stored entry, which a `SpecLog` computes from the entry's position."""
+"""The Python expression for a function of a stored entry. A `SpecLog` computes these from the entry's position."""
 
 OPERATORS = {
     "+": "({0} + {1})",
@@ -90,9 +93,9 @@ INDEXES = {
     raft.APPEND_ENTRIES.name: "range(prev + 1, last + 1)",
     raft.HANDLE_APPEND_ENTRIES.name: "range(m.entries.start + 1, m.entries.last + 1)",
 }
-"""The indexes over which the quantifiers of an action range. At others, a premise or another guard is false.
+"""The log indexes over which each action's quantifiers range. At any other index, a premise or another guard is false.
 
-Timeout only asks about the changes that do not count yet.
+Timeout only needs to look at the configuration changes that are not yet in effect.
 """
 
 Names = Mapping[str, str]
@@ -100,7 +103,7 @@ Names = Mapping[str, str]
 
 
 def source_of(action: Action) -> str:
-    """Return a function that takes an action: see `CompiledAction`. Raises SpecificationError if it cannot."""
+    """Return the source of the `CompiledAction` for `action`. Raises SpecificationError if it cannot be compiled."""
     return "\n    ".join(ActionCompiler(action).lines())
 
 
@@ -120,7 +123,7 @@ class ActionCompiler:
         yield f"def {name}(cluster, n, server, received, m, arguments, deviate):"
         yield "log = server.log"
         yield from (f"{each} = arguments[{each!r}]" for each in self._parameters if each not in ("n", "m"))
-        # Every false guard is reported, so that one that is waived hides no other.
+        # Every false guard is reported, so that a waived guard cannot hide another false guard.
         for guard, formula in self._action.guard.items():
             yield f"if not {self._value(formula, self._parameters)}:"
             yield f"    deviate(GuardViolation({name!r}, {guard!r}))"
@@ -167,7 +170,7 @@ class ActionCompiler:
         return self._value(assignment.value, self._parameters)
 
     def _table(self, function: str) -> str:
-        """Return a dict with the new values of a function, by its argument after the server."""
+        """Return the source of a dict with the new values of `function`, keyed by its second argument."""
         assignment = self._updates[function]
         key = assignment.arguments[1]
         if not self._action.is_everywhere(key):
@@ -182,7 +185,7 @@ class ActionCompiler:
         return "".join(f"{self._value(argument, self._parameters)}, " for argument in assignment.arguments)
 
     def _content_check(self, assignment: Assignment) -> Iterator[str]:
-        """Yield a check that the sent message has a field as the action sets it: the trace already has the message."""
+        """Yield code that compares a field of the message in the trace with the value that the action assigns."""
         function = assignment.function
         if function is raft.append_sent:
             return

@@ -29,12 +29,14 @@ OF_ANY_TERM = frozenset([*PRE_VOTES, msg.Other])
 
 
 Content = Append | int | None
-"""The content of a message besides its fields: its entries; for one that may tell a committed entry, the
-term of its sender."""
+"""What the oracle knows about a message beyond its fields.
+
+This is an `Append` for a message from a leader, or the sender's term for a message that may announce a commit index.
+"""
 
 
 def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: SpecLog) -> None:
-    """Take the actions that a step consists of. `content` is that of the received message, `log` the reported log."""
+    """Take the actions that explain `step`. `content` belongs to the received message; `log` is the reported log."""
     state = step.state
     if state.term > sequence.now.current_term:
         change_term(sequence, step, log)
@@ -65,13 +67,13 @@ def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None
 
 
 def is_term_received(step: TraceStep) -> bool:
-    """Return whether the term after a step is that of the received message."""
+    """Return whether the server's term after `step` equals the term of the received message, excluding pre-votes."""
     message = step.message
     return message is not None and message.term == step.state.term and type(message) not in PRE_VOTES
 
 
 def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> bool:
-    """Return whether a step adds an entry of its term that no leader has sent. Then the server has led in between."""
+    """Return whether `step` appends a current-term entry that no leader sent, which shows that the server has led."""
     is_new = log.last > sequence.now.log.last and log.term_at(log.last) == step.state.term
     return is_new and type(step.message) not in FROM_LEADER
 
@@ -100,7 +102,7 @@ def receive(sequence: ActionSequence, step: TraceStep, message: Any, content: Co
 
 
 def receive_vote_request(sequence: ActionSequence, step: TraceStep, message: msg.RequestVote) -> None:
-    """Take HandleRequestVote if the vote changes or is sent. A rejection needs no action."""
+    """Take HandleRequestVote if the server records or sends a vote for the candidate. A rejection needs no action."""
     votes = step.state.vote == message.sender and sequence.now.voted_for != message.sender
     for sent in step.sends:
         if type(sent) is msg.RequestVoteResponse and sent.granted and sent.to == message.sender:
@@ -201,7 +203,10 @@ def commit(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
 
 
 def settle(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
-    """Commit entries before a change is appended, if possible: the reported commit may need the new configuration."""
+    """Commit as much as possible before a configuration change is appended.
+
+    The reported commit index may be out of reach at this point, because it may need the new configuration.
+    """
     known = sequence.now.log
     highest = min(step.state.commit, known.last)
     lowest = own_entry_from(sequence, known.last_change(known.last))
@@ -230,17 +235,17 @@ def can_commit(sequence: ActionSequence, index: int) -> bool:
 
 
 def own_entry_from(sequence: ActionSequence, index: int) -> int:
-    """Return the first index, from this one on, in the last term of the log: a leader commits only its own entries."""
+    """Return the first index at or after `index` in the log's last term: a leader commits only its own entries."""
     return max((index, *sequence.now.log.firsts[-1:]))
 
 
-# Configuration changes that count when they are applied
+# Configuration changes that take effect when they are applied
 
 
 def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> Iterable[int]:
-    """Yield the index of the next change, as long as the reported state allows that it is applied in this step.
+    """Yield the index of each unapplied change that, according to the reported state, this step may have applied.
 
-    The caller applies each change before it asks for the next one.
+    The caller must apply each change before it asks for the next one.
     """
     return applicable_changes(sequence, step, log) if sequence.next_change() else ()
 
@@ -304,8 +309,8 @@ def unexplained_values(sequence: ActionSequence, state: TraceState, log: SpecLog
 def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]) -> list[StepViolation]:
     """Return a violation for votes that were not given, and for match indexes that were not acknowledged or go back.
 
-    Lower values are allowed: a server that knows less can only do less. `matched` has the last match indexes of this
-    term.
+    A server may report less than it has received, because a server that knows less can only do less. `matched` contains
+    the match indexes that the server last reported in this term.
     """
     now = sequence.now
     violations = []
@@ -330,7 +335,7 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
 
 
 def content_of(message: Any, sender: SpecServer) -> Content:
-    """Return the content of a message; `sender` is the state of its sender."""
+    """Return the `Content` of a message, given the state of the server that sends it."""
     kind = type(message)
     if kind is msg.AppendEntries:
         entries = SpecLog(message.prev_index, message.prev_index)
@@ -338,7 +343,7 @@ def content_of(message: Any, sender: SpecServer) -> Content:
             entries = entries.followed_by(map(term_and_change, message.entries))
         return Append(message.term, message.sender, message.prev_term, entries, message.commit)
     if kind in MAY_TELL_COMMIT:
-        # With a term, equal messages of the kind Other would count as different ones.
+        # Recording the sender's term would make equal messages of type Other look different.
         return None if kind is msg.Other and not message.commit else sender.current_term
     if kind is msg.Heartbeat:
         commit = message.commit
@@ -388,13 +393,13 @@ def is_refusal(message: msg.Message) -> bool:
 
 
 def check_vote_message(sequence: ActionSequence, message: Any) -> None:
-    """Check a request for a vote or pre-vote, or a response, which may be a repeated one."""
+    """Check that an action allows a sent vote or pre-vote message. A server may repeat a vote that it already gave."""
     n = sequence.n
     term = message.term
     kind = type(message)
     if kind is msg.RequestVote:
         sequence.take("RequestVote")
-        # A wrong term is already reported.
+        # `check_sent` has already reported a wrong term, so the server's own term is used here.
         request = Fact("request_vote", (n, sequence.now.current_term, message.last_index, message.last_term))
         sequence.require_sent("RequestVote", request)
     elif kind is msg.RequestVoteResponse:

@@ -28,7 +28,7 @@ class LogEntry(NamedTuple):
 
     term: int
     change: Any = None
-    """The configuration change, or None. Our traces have the new members here, etcd's only the difference."""
+    """The configuration change, or None. Our trace format gives the new members; etcd's gives only the difference."""
 
     def __str__(self) -> str:
         members = "" if self.change is None else f" with the members {self.change}"
@@ -52,13 +52,13 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
     """The configuration changes, in order of index."""
 
     def term_at(self, index: int) -> int:
-        """Return the term of an entry, 0 if there is none at this index."""
+        """Return the term of the entry at `index`, or 0 if there is no such entry."""
         if not self.start < index <= self.last:
             return 0
         return self.terms[bisect_right(self.firsts, index) - 1]
 
     def entry(self, index: int) -> LogEntry:
-        """Return an entry, one of term 0 if there is none at this index."""
+        """Return the entry at `index`, or a placeholder with term 0 if there is no such entry."""
         return LogEntry(self.term_at(index), self.change_at(index))
 
     def change_at(self, index: int) -> Any:
@@ -71,7 +71,7 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return None
 
     def last_change(self, index: int) -> int:
-        """Return the index of the last configuration change up to an index, 0 without one."""
+        """Return the index of the last configuration change at or before `index`, or 0 if there is none."""
         if not self.changes:
             return 0
         position = bisect_right(self.changes, index, key=index_of)
@@ -123,9 +123,9 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return self.last - self.start
 
     def first_difference(self, other: "SpecLog", start: int | None = None, last: int | None = None) -> int:
-        """Return the first index where the logs have different terms; if there is none, the one after `last`.
+        """Return the first index at which the logs have different terms, or `last + 1` if there is none.
 
-        Compares the entries after `start` up to `last`; by default all entries of the other log.
+        Only the entries after `start` and up to `last` are compared. By default, these are all entries of `other`.
         """
         index = (other.start if start is None else start) + 1
         last = other.last if last is None else last
@@ -141,13 +141,13 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return index
 
     def common_with(self, other: "SpecLog") -> int:
-        """Return the last index up to which this log has the entries of another."""
+        """Return the last index of the common prefix of this log and `other`. Entries are compared by their terms."""
         if self.is_prefix_or_extension(other):
             return self.last if self.last < other.last else other.last
         return min(self.first_difference(other) - 1, self.last)
 
     def match_after_difference(self, other: "SpecLog") -> int:
-        """Return an index after the first difference where the logs have the same term again, 0 if there is none."""
+        """Return an index at which the logs agree again after differing (a Log Matching violation), or 0 if none."""
         if self.is_prefix_or_extension(other):
             return 0
         last = min(self.last, other.last)
@@ -159,7 +159,7 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return 0
 
     def is_prefix_or_extension(self, other: "SpecLog") -> bool:
-        """Return whether the terms of one of two complete logs are a prefix of the other's. Most logs are like that."""
+        """Return whether both logs are complete, and the terms of one are a prefix of the other's (the common case)."""
         if self.start or other.start:
             return False
         shorter, longer = (self, other) if self.last <= other.last else (other, self)

@@ -39,7 +39,7 @@ CHANGED_BY: dict[str, tuple[str, ...]] = {
     "RefuseAppendEntries": ("last index", "log"),
     "Restart": ("term", "vote", "role", "last index", "log", "commit index", "configuration"),
 }
-"""The values that actions change, as named in reports."""
+"""The values that each action can change, under the names that reports use."""
 
 RULE_OF: dict[str, str] = {
     "term": "UpdateTerm",
@@ -50,7 +50,7 @@ RULE_OF: dict[str, str] = {
     "commit index": "AdvanceCommitIndex",
     "configuration": "Apply",
 }
-"""The action that should have changed a value if none did."""
+"""For each value, the action to blame if the value changed although no action of the step changes it."""
 
 
 class ActionSequence:
@@ -58,8 +58,8 @@ class ActionSequence:
 
     Attributes:
         n: The name of the server, as in the specification.
-        now: Its state after the actions so far.
-        led: Its last state as a leader, if it has stepped down in this step.
+        now: The server's state after the actions so far.
+        led: The server's last state as leader if it has stepped down in this step, otherwise None.
         sent_facts: The messages that the actions have sent.
         taken: The names of the actions, in order.
     """
@@ -78,11 +78,11 @@ class ActionSequence:
         self._actions = actions
 
     def deviate(self, violation: StepViolation) -> None:
-        """Report a false guard; by default, raise it. If this returns, the action is taken all the same."""
+        """Report a false guard, by default by raising it. If this method returns, the action is taken anyway."""
         self._on_deviation(violation)
 
     def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
-        """Take an action by its name: see `CompiledAction`."""
+        """Take the action called `name`, and record its new state and sent facts. See `CompiledAction`."""
         before = self.now
         now, facts = COMPILED[name](self._actions, self.n, before, received, append, arguments, self.deviate)
         if now.log.changes is not before.log.changes:
@@ -99,7 +99,7 @@ class ActionSequence:
         self.taken.append(name)
 
     def while_leading(self) -> "ActionSequence":
-        """Return a sequence that begins before the server stepped down, this one if it did not."""
+        """Return a sequence that starts in the server's last state as leader, or `self` if it has not stepped down."""
         return self if self.led is None else ActionSequence(self._actions, self.n, self.led, self.deviate)
 
     def allows(self, action: Callable[["ActionSequence"], None]) -> bool:
@@ -111,11 +111,11 @@ class ActionSequence:
         return True
 
     def _end_trial(self, violation: StepViolation) -> None:
-        """A trial stops at its first false guard, which is not recorded as a deviation."""
+        """Abort a trial run of `allows` at its first false guard, without recording a deviation."""
         raise violation
 
     def mismatch(self, name: str, known: Any, reported: Any) -> StepViolation:
-        """Return the violation of a reported value: of the last action that has changed it, or should have."""
+        """Return a violation for an unexplained value. It blames the action that last changed it, or should have."""
         changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
         action = changing[-1] if changing else RULE_OF[name]
         by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
@@ -144,12 +144,12 @@ class ActionSequence:
         self.take("HandleRequestVote", request, c=candidate, i=index, u=last_term)
 
     def count_vote(self, voter: str, term: int) -> None:
-        """Count a vote if possible. More known votes only permit more, so no legal step is excluded."""
+        """Count a vote if the server is a candidate in `term`. Extra votes only enable actions, so this is harmless."""
         if self.now.candidate and term == self.now.current_term:
             self.take("HandleVote", Fact("vote", (voter, term, self.n)), v=voter, t=term)
 
     def lead_as_follower(self) -> None:
-        """Take the actions by which a follower can become the leader at once. Our own implementation has none."""
+        """Take the actions that let a follower become leader directly. Only subclasses define such actions."""
 
     def become_leader(self) -> None:
         self.take("BecomeLeader", q=self.now.votes_granted)
@@ -178,23 +178,23 @@ class ActionSequence:
         self.take("RefuseAppendEntries", append=append, i=last)
 
     def count_acknowledgement(self, follower: str, term: int, index: int) -> None:
-        """Count an acknowledgement if it has new information. More knowledge only permits more."""
+        """Count an acknowledgement if it raises a match index. That only enables actions, so it is harmless."""
         now = self.now
         if now.leader and term == now.current_term and index > now.match_of(follower):
             acknowledgement = Fact("acknowledgement", (follower, term, index))
             self.take("HandleAcknowledgement", acknowledgement, p=follower, i=index, u=term)
 
     def acknowledged_in(self, term: int) -> int:
-        """Return the last index that the server has acknowledged in a term, 0 if none is known."""
+        """Return the last index that the server has acknowledged in `term`, or 0 if none is known."""
         latest = self.now.acknowledged
         return latest.index if latest.term == term else 0
 
     def commit(self, index: int) -> None:
-        """Advance the commit index as leader, with all servers that are known to have the entry."""
+        """Advance the leader's commit index. The quorum consists of all servers that are known to store the entry."""
         self.take("AdvanceCommitIndex", i=index, q=self.now.matching(index) | {self.n})
 
     def next_change(self) -> int:
-        """Return the index of the first change that counts once it is applied, 0 if there is none."""
+        """Return the index of the first change that still has to be applied to take effect, or 0 if there is none."""
         if self._actions.when_appended or not self.now.log.changes:
             return 0
         return next((at for at, _ in self.now.log.changes if at > self.now.applied), 0)
@@ -210,11 +210,11 @@ class ActionSequence:
         self.now = replace(self.now, configuration=members, configurations=past)
 
     def lose_entries(self, last: int) -> None:
-        """Crash as a leader that has written its log only up to `last`."""
+        """Take LoseEntries: the leader crashes when its disk contains the log only up to `last`."""
         self.take("LoseEntries", last=last)
 
     def restart(self, commit: int, index: int, members: TraceConfiguration) -> None:
-        """Restart with the configuration after the change at an index; later ones will be applied again."""
+        """Restart with `members`, the configuration after the change at `index`. Later changes are applied again."""
         self.take("Restart", commit=commit, i=index)
         past = tuple(one for one in self.now.configurations if one.index <= index)
         self.now = self._actions.configured(replace(self.now, configuration=members, configurations=past))
@@ -228,9 +228,9 @@ class ActionSequence:
         return append
 
     def send_heartbeat(self, to: str, term: int, commit: int) -> Append:
-        """Send no entries, after the last one that is committed and known to be on the receiver.
+        """Send a heartbeat, which the specification treats as an empty AppendEntries after the entry at `commit`.
 
-        The message has no prevLogTerm, so the receiver cannot check whether it has this entry.
+        The leader must know that the receiver stores that entry, because a heartbeat has no prevLogTerm to check.
         """
         log = self.now.log
         match = self.now.match_of(to)
@@ -240,7 +240,7 @@ class ActionSequence:
         return self.send(Append(term, self.n, log.term_at(commit), log.part(commit, commit), commit))
 
     def send_snapshot(self, term: int, index: int) -> Append:
-        """Send all entries up to an index, as committed."""
+        """Send a snapshot, which the specification treats as all entries up to `index`, marked as committed."""
         log = self.now.log
         self.send(Append(term, self.n, log.term_at(index), log.part(index, index), index))
         return Append(term, self.n, 0, log.part(0, index), index)

@@ -68,7 +68,7 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
         return self.configurations[0].members
 
     def configuration_at(self, index: int) -> TraceConfiguration | None:
-        """Return the configuration after the change at an index, None if it is unknown; 0 is for the first one."""
+        """Return the configuration after the change at `index`, or None if unknown. Index 0 gives the initial one."""
         for past in reversed(self.configurations):
             if past.index == index:
                 return past.members

@@ -33,7 +33,7 @@ class Query:
 
 @dataclass(frozen=True)
 class QueryResult:
-    """The result of a query or an argument: `detail` as in `TheoremResult`, and the shown terms of a counterexample."""
+    """The result of a query or an argument. `values` holds a counterexample's values for the `Query.shown` terms."""
 
     verdict: Verdict
     detail: str = ""
@@ -41,12 +41,12 @@ class QueryResult:
 
 
 Argument = Callable[[], QueryResult | Iterator[Query]]
-"""Proves a theorem: returns the result, or yields queries to `follow`."""
+"""A function that proves a theorem. It either returns the result, or yields the queries for `follow` to ask."""
 
 
 @dataclass(frozen=True)
 class Theorem:
-    """A theorem and its argument."""
+    """A theorem, and the function (`argument`) that proves it."""
 
     name: str
     meaning: str
@@ -111,7 +111,7 @@ def ask(query: Query) -> QueryResult:
 
 
 def follow(queries: Iterable[Query]) -> QueryResult:
-    """Ask queries in order, and stop at the first that is not proved: later ones depend on it."""
+    """Ask the queries in order, and stop at the first that is not proved, because later queries depend on it."""
     for query in queries:
         answer = ask(query)
         if answer.verdict == "refuted":

@@ -4,7 +4,7 @@ To add a bound:
 
 1. Add a field to `Bounds`, and describe it there. Its default must mean the behaviour before the bound existed, because
    older counterexample files get the default.
-2. Add a number to RANGES, and any rule about combinations to `choice_faults`.
+2. If it is a number, add it to RANGES. Add any rule about combinations to `choice_faults`.
 3. Show it in `Bounds.in_words`.
 4. Add its option to BOUND_OPTIONS in `raftproof.cli.bounds`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
@@ -278,7 +278,7 @@ ALWAYS_SAVED = {
     "candidates",
     "cut",
 }
-"""The bounds that files of every version have. Never add to it: a file without a newer bound gets its default."""
+"""The bounds that every version has saved in its files. Never add to this set, or older files become invalid."""
 
 MAX_COUNT = 9_999
 
@@ -297,10 +297,11 @@ RANGES = {
     "batch": (1, 99),
     "batch_bytes": (1, MAX_APPEND_BYTES),
 }
-"""The least and the greatest value of each number."""
+"""The minimum and the maximum of each numeric bound."""
 
 
 def option_text(name: str, value: Any) -> str:
+    """Return the command-line option that sets a bound to a value, such as "--cut s0-s1"."""
     match value:
         case bool():
             return f"--{name}" if value else f"--no-{name}"

@@ -30,17 +30,17 @@ class ModelNode(core.Value, frozen=True):
     server: core.ServerState
     disk: core.DurableState
     crash_after: int | None = None
-    """If set, it crashes in its next step, after this many outputs: see `CrashWithin`."""
+    """If set, the server crashes in its next step, after this many outputs. See `CrashWithin`."""
     applied: core.Entries = ()
     hears_leader: bool = False
-    """Whether it has recently heard from a leader when it takes its next step: see `HearsLeader`."""
+    """Whether the server has recently heard from a leader when it takes its next step. See `HearsLeader`."""
 
 
 class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
-    """The server crashes between two steps and restarts from its disk. Its driver has saved `commit_index`.
+    """The server crashes between two steps, and restarts from its disk with the `commit_index` that was saved.
 
-    A leader has not yet written its last `lost_entries`. That stands for any round of steps whose outputs a driver has
-    executed first, because the rule `may_write_last` allows it.
+    A leader may also lose its last `lost_entries` entries. This models a driver that executes the other outputs of one
+    or more steps before their disk writes, where the rule `may_write_last` allows that.
     """
 
     commit_index: int = 0
@@ -48,7 +48,10 @@ class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
 
 
 class HearsLeader(core.Value, frozen=True, tag=True):
-    """In its next step, the server has recently heard from a leader. Inputs wait in queues, so any role is possible."""
+    """The server takes its next step as if it had recently heard from a leader.
+
+    This can happen in any role, because an input may wait in a queue while the server's role changes.
+    """
 
 
 class CrashWithin(core.Value, frozen=True, tag=True):
@@ -77,15 +80,15 @@ class ExtraRequest(core.Value, frozen=True, tag=True):
 
 
 class WrongAnswer(core.Value, frozen=True, tag=True):
-    """The mistake in the answer to an `ExtraRequest`. The text names no server, so symmetry need not rename it."""
+    """A mistake in the answer to an `ExtraRequest`. The text names no server, so symmetry need not rename it."""
 
     fault: str
 
 
 NondeterministicChoice = CrashWithin | HearsLeader
-"""Inputs that the core does not see: they only prepare the next step.
+"""Inputs that the core never sees, because they only set a condition for the server's next step.
 
-They are steps of their own because a delivery is only a message: it cannot carry these choices.
+They are separate steps because that next step may be a delivery, whose input is only a message and cannot carry them.
 """
 
 ModelInput = core.Input | Crash | NondeterministicChoice | ExtraRequest
@@ -97,16 +100,17 @@ KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membersh
 OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
 
 MAX_REFUSED = 8
-"""Different writes, and reads, that a server without a leader gets. A simulation has hundreds."""
+"""At most this many distinct writes, and reads, are offered to a server without a leader. Simulations have hundreds."""
 
 MAX_LOST = 16
-"""Entries that one crash may lose. Only a simulation has longer logs."""
+"""The maximum number of entries that one crash may lose. Only simulations have longer logs."""
 
 
 class RaftProcess:
-    """One server of a cluster, within bounds. All pids share one object.
+    """The behaviour of a server within the bounds. The object keeps no server's state, so several pids can share it.
 
-    It does not execute messages on the links `cut`. That only saves time, if the constraint forbids them anyway.
+    Messages on the links in `cut` are never executed. This is only an optimisation, so the constraint must forbid these
+    deliveries too.
     """
 
     def __init__(self, raft: Raft, bounds: Bounds, cut: Iterable[tuple[int, int]] = ()) -> None:
@@ -120,14 +124,14 @@ class RaftProcess:
         return ModelNode(server, core.DurableState())
 
     def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
-        """Yield the possible timeouts, requests and crashes; the constraint limits their number.
+        """Yield the possible timeouts, requests and crashes. The constraint limits how often they occur.
 
-        A driver can give any input in any role. Those that the role does not expect are executed here, and left out if
-        they have no effect.
+        A driver can give any input in any role. An input that the server's role does not expect is executed here as a
+        trial, and is skipped if it has no effect.
         """
         yield from (input for input, is_expected in self._core_inputs(node) if is_expected or self._reacts(node, input))
         yield from self._choices(node)
-        if node.crash_after is None and not node.hears_leader:  # the same server was already asked before these choices
+        if node.crash_after is None and not node.hears_leader:  # these choices do not affect the answers
             for request in extra_requests(self.raft, node.server, self.bounds):
                 if self._wrong_answers(node.server, request):
                     yield ExtraRequest(request)
@@ -152,7 +156,7 @@ class RaftProcess:
             return (WrongAnswer(f"it raises {type(error).__name__}"),)
 
     def ignored_inputs(self, node: ModelNode) -> list[core.Input]:
-        """Return the inputs that `inputs` has executed and left out."""
+        """Return the inputs that the method `inputs` skips because they have no effect on this node."""
         return [
             input for input, is_expected in self._core_inputs(node) if not (is_expected or self._reacts(node, input))
         ]
@@ -169,12 +173,15 @@ class RaftProcess:
         yield from self._requests_of_operator(server)
         if self.bounds.forwarding or not has_other_leader(server):
             yield from self._requests_of_clients(has_leader=leads or has_other_leader(server))
-        if self.bounds.compactions:  # up to any applied entry, also too late; the content follows in `core_input`
+        if self.bounds.compactions:  # up to any applied index, even a compacted one; `core_input` adds the content
             for index in range(max(1, server.log.first_index - 2), server.commit_index + 1):
                 yield core.Compact(index, b""), index >= server.log.first_index
 
     def _heartbeat_timeouts(self, server: core.ServerState) -> Iterator[core.HeartbeatTimeout]:
-        """Yield the timeouts with and without snapshots in flight. One that ends joint consensus needs no bound."""
+        """Yield a plain heartbeat timeout, and another that reports the leader's snapshots as still in flight.
+
+        A heartbeat timeout also ends joint consensus, so it is offered then even if the bounds allow no heartbeats.
+        """
         if self.bounds.heartbeats or (self.bounds.joint and members_in(whole(server.log), self.bounds).outgoing):
             yield core.HeartbeatTimeout()
         awaiting = tuple(pid for pid, flow in enumerate(server.flow) if flow is core.Flow.SNAPSHOT)
@@ -182,7 +189,10 @@ class RaftProcess:
             yield core.HeartbeatTimeout(awaiting)
 
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
-        """Yield changes and transfers. A forwarded change may arrive twice, so it needs `redundant_changes`."""
+        """Yield the membership changes and leadership transfers, each with whether it is expected to have an effect.
+
+        A forwarded change may reach the leader twice, so followers forward changes only with `redundant_changes`.
+        """
         may_forward = self.bounds.forwarding and self.bounds.redundant_changes
         if self.bounds.changes and (may_forward or not has_other_leader(server)):
             yield from ((core.ClientRequest(None, change), False) for change in self._changes(server))
@@ -218,13 +228,16 @@ class RaftProcess:
             yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
 
     def _possible_losses(self, node: ModelNode) -> Iterator[int]:
-        """Yield the numbers of last entries that a driver need not have written yet."""
+        """Yield each number of entries at the end of the log that a crash may lose because they are still unwritten."""
         for lost in range(1, min(len(node.disk.log.entries), MAX_LOST) + 1) if self.bounds.lost_entries else ():
             if self.raft.may_write_last(without_last(node.disk, lost), node.server):
                 yield lost
 
     def _disk_after_crash(self, node: ModelNode, lost_entries: int) -> core.DurableState:
-        """The rule decides whether entries can be lost. It is asked within the step, whose coverage is measured."""
+        """Return the disk without its last `lost_entries` entries, if the rule `may_write_last` allows that loss.
+
+        `_possible_losses` has already called the rule. It is called again because coverage is measured only in steps.
+        """
         shorter = without_last(node.disk, lost_entries)
         return shorter if self.bounds.lost_entries and self.raft.may_write_last(shorter, node.server) else node.disk
 
@@ -236,7 +249,7 @@ class RaftProcess:
                 members = members_in(whole(node.server.log), self.bounds)
                 is_redundant = members == changed(members, input.change) == server.log.entries[-1].configuration
                 return self.bounds.redundant_changes or not is_redundant
-        except Exception:  # the step raises again, and is then reported with its path
+        except Exception:  # `step` will raise it again, and the checker then reports a counterexample
             return True
         return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
 
@@ -256,7 +269,7 @@ class RaftProcess:
                 return Step(node, (), self._wrong_answers(node.server, request))
         server, done = self.raft.step(node.server, core_input(node, input))
         if server is node.server and not done and node.crash_after is None:
-            return Step(node)  # it still hears its leader, so that an ignored candidate has no effect at all
+            return Step(node)  # keep `hears_leader`, so that ignoring a candidate changes nothing at all
         require_types(server, core.ServerState)
         for output in done:
             require_types(output, OUTPUTS)
@@ -268,11 +281,11 @@ class RaftProcess:
     def _crash_within(
         self, node: ModelNode, server: core.ServerState, outputs: tuple[core.Output, ...]
     ) -> Step | Deferral:
-        """Execute only the first outputs, then crash.
+        """Execute only the first `node.crash_after` outputs of a step, and then crash and restart the server.
 
-        Return DEFER if another crash has the same result. This is a crash before the step if the disk is unchanged and
-        nothing was sent. It is a crash after the step if the disk is the same as then and the network may lose the
-        missing messages.
+        Return DEFER if an ordinary crash has the same result. A crash before the step is equivalent if the disk is
+        unchanged and nothing was sent or answered. A crash after the step is equivalent if all disk writes are done,
+        and the network could have lost the unsent messages.
         """
         done = outputs[: node.crash_after]
         rest = outputs[node.crash_after :]
@@ -299,7 +312,7 @@ class RaftProcess:
 def require_types(value: Any, expected: Any) -> None:
     """Raise TypeError unless a result of the core and all its fields have their declared types.
 
-    So a rule that returns None by mistake is reported with its path, not as an error of a property.
+    A rule that returns None by mistake is then reported with a counterexample, instead of crashing a property later.
     """
     if not isinstance(value, expected):
         raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
@@ -310,11 +323,11 @@ def require_types(value: Any, expected: Any) -> None:
     except msgspec.ValidationError as error:
         raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
     except TypeError:
-        pass  # own rules may add fields of any type
+        pass  # user-defined rules may add fields of any type
 
 
 def without_own_fields(message: Any) -> Any:
-    """Return a message as one of the core's classes. Own rules may send a subclass with more fields."""
+    """Return a message without its custom fields. User-defined rules may send subclasses of the core's messages."""
     if type(message).__module__ == core.__name__:
         return message
     base: Any = next(each for each in type(message).__mro__ if each.__module__ == core.__name__)
@@ -322,9 +335,10 @@ def without_own_fields(message: Any) -> Any:
 
 
 def has_fixed_members(variant: type[Raft]) -> bool:
-    """Return whether rules declare that the members never change: their `configuration_after` only returns None.
+    """Return whether the rules opt out of membership changes, with a `configuration_after` that only returns None.
 
-    This reads the code, not its results. Rules that refuse all changes by mistake are stuck, and must not pass.
+    This inspects the method's bytecode instead of calling it, because rules that refuse every change by mistake have a
+    liveness bug, which must still be reported.
     """
 
     def instructions(function: Any) -> list[tuple[str, Any]]:
@@ -335,7 +349,7 @@ def has_fixed_members(variant: type[Raft]) -> bool:
 
 
 def at_rest(node: ModelNode) -> ModelNode:
-    """Return a node without nondeterministic choices for its next step."""
+    """Return the node without the choices that `CrashWithin` and `HearsLeader` have made for its next step."""
     return ModelNode(node.server, node.disk, applied=node.applied)
 
 
@@ -344,7 +358,7 @@ def has_other_leader(server: core.ServerState) -> bool:
 
 
 def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
-    """Return the last configuration in a whole log. This does not depend on the rules that are checked."""
+    """Return the last configuration in a whole log, or else the initial one, without using the rules under test."""
     for entry in reversed(entries):
         if entry.configuration:
             return entry.configuration
@@ -352,7 +366,7 @@ def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
 
 
 def has_majorities(servers: Iterable[int | None], members: core.Configuration) -> bool:
-    """Return whether some servers are a quorum. This does not depend on the rules that are checked."""
+    """Return whether `servers` include a majority of each set of voters, without using the rules under test."""
     agreeing = set(servers)
     return all(
         len(agreeing & voters) >= majority(len(voters)) for voters in (members.voters, members.outgoing) if voters
@@ -377,7 +391,7 @@ def joint_changes(servers: int) -> tuple[core.JointChange, ...]:
 
 
 def changed(members: core.Configuration, change: core.Change | core.JointChange) -> core.Configuration:
-    """Return the members that a change asks for. A server only moves from learner to voter to removed."""
+    """Return the configuration that a change requests. A server can only move from learner to voter to removed."""
     if isinstance(change, core.JointChange):
         new = (members.voters | change.added) - change.removed - members.removed
         return core.Configuration(new, members.learners - new, members.removed, outgoing=members.voters)
@@ -392,11 +406,12 @@ def changed(members: core.Configuration, change: core.Change | core.JointChange)
 
 
 def extra_requests(raft: Raft, server: core.ServerState, bounds: Bounds) -> Iterator[Request]:
-    """Yield the requests of `ExtraRequest`, for each kind of request that the bounds contain."""
+    """Yield the requests to try as an `ExtraRequest`, for each kind of request that the bounds allow."""
     leads = server.role is core.Role.LEADER
     if bounds.writes and not leads:
         yield core.ClientRequest(command(bounds.writes + 1))
-    # Other servers get ordinary reads. An extra one would end the search before a wrong answer becomes a stale read.
+    # The remaining servers get ordinary reads only, because a wrong answer to an extra read would end the search
+    # before it could show a stale read.
     if bounds.reads and has_other_leader(server) and not bounds.forwarding:
         yield core.ReadRequest(bounds.reads + 1)
     if bounds.transfers:
@@ -423,9 +438,10 @@ def extra_changes(server: core.ServerState, bounds: Bounds) -> list[core.Change 
 
 
 def why_impossible(members: core.Configuration, change: core.Change | core.JointChange) -> str | None:
-    """Return why a leader must refuse a change at any time.
+    """Return why a leader must always refuse a change, or None if the change can be valid.
 
-    A change that only comes too early is left to the specification, whose deviations are followed to their harm.
+    A change that merely comes too early is not judged here. The refinement check reports it as a deviation, and the
+    checker then searches for the harm that it does.
     """
     if isinstance(change, core.JointChange):
         revives = bool(change.added & members.removed)
@@ -439,7 +455,7 @@ def why_impossible(members: core.Configuration, change: core.Change | core.Joint
 
 
 def answer_faults(before: core.ServerState, request: Request, answer: core.Step, bounds: Bounds) -> Iterator[str]:
-    """Yield the mistakes in the answer to an extra request. This does not depend on the rules that are checked."""
+    """Yield the mistakes in the answer to an extra request, without using the rules under test."""
     after = answer.state
     is_change = isinstance(request, core.ClientRequest) and before.role is core.Role.LEADER
     if is_change and after.log != before.log:
@@ -464,7 +480,10 @@ def answer_faults(before: core.ServerState, request: Request, answer: core.Step,
 def accepted_change_faults(
     before: core.ServerState, request: Any, after: core.ServerState, bounds: Bounds
 ) -> Iterator[str]:
-    """A leader may append a redundant change, but only as an entry that repeats the current members."""
+    """Yield the mistakes of a leader that has appended an entry for a redundant or impossible change.
+
+    A leader may append a redundant change, but only as an entry that repeats the current members.
+    """
     members = members_in(whole(before.log), bounds)
     if reason := why_impossible(members, request.change):
         yield f"it accepts a change that {reason}"
@@ -502,7 +521,7 @@ def whole(log: core.Log) -> core.Entries:
 
 
 def core_input(node: ModelNode, input: core.Input | Deliver) -> core.Input:
-    """Return the input for the core. A compaction gets the content of the server's state machine."""
+    """Convert an input of the model for the core. A compaction gets a snapshot of the server's state machine."""
     if isinstance(input, Deliver):
         return core.Receive(input.sender, input.message, node.hears_leader)  # type: ignore[arg-type]
     if isinstance(input, core.Compact):

@@ -102,9 +102,10 @@ def permute_message(message: Any, permutation: Permutation) -> Any:
 
 
 def permute_outputs(outputs: tuple[Any, ...], permutation: Permutation) -> list[Any]:
-    """Rename the servers in the outputs of a step.
+    """Rename the servers in the outputs of a step, and replace each Send with None.
 
-    A broadcast is ordered by id, so only the positions of messages remain. The engine compares the messages as a set.
+    A broadcast goes out in the order of server ids, which renaming would change. So only the positions of the sends are
+    kept here, and the engine compares the messages themselves as a set.
     """
     return [None if type(output) is core.Send else _permute_output(output, permutation) for output in outputs]
 
@@ -135,5 +136,5 @@ def _renamed_set(servers: frozenset[int], permutation: Permutation) -> frozenset
 
 
 def _reordered(values: tuple[Any, ...], permutation: Permutation) -> tuple[Any, ...]:
-    """Move each server's item to the position of its new id; only leaders have items."""
+    """Move each server's item to the position of its new id. The tuple is empty unless its owner is a leader."""
     return tuple(values[permutation.index(new)] for new in range(len(values)))

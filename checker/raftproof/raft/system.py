@@ -65,26 +65,26 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         permute=permute_raft if bounds.is_symmetric else None,
         permute_outputs=permute_outputs,
         abstraction_key=abstraction_key,
-        audit=False,  # it costs time, and this model has tests of its own
+        audit=False,  # the audit takes time, and this model has its own tests
     )
 
 
 class AbstractionKey(core.Value, frozen=True):
-    """The facts that others rely on: a server's term and log, its votes for others, its logs and reads as a leader.
+    """The facts about a server that others rely on: its term, log and votes, and its logs and reads as a leader.
 
-    Abstraction mode does not tell servers apart by other fields, such as match_index and commit_index.
+    Abstraction mode merges server states that differ only in other fields, such as match_index and commit_index.
     """
 
     term: int
     log: core.Log
     past_terms: tuple[core.DurableState, ...]
-    """For each term so far, in order: its log if it has led the term, or its vote for another server."""
+    """For each term in order, the server's log if it has led that term, or else any vote for another server."""
     reads: frozenset[tuple[int, int, int]]
-    """The term, the heartbeat round and the request id of each read that it has started as a leader."""
+    """The term, heartbeat round and request id of each read that the server has started as a leader."""
 
 
 def abstraction_key(before: AbstractionKey | None, node: ModelNode) -> AbstractionKey:
-    """Return the key of a server after a step, given its key before."""
+    """Return a server's abstraction key after a step. `before` is its previous key, or None at the start."""
     server = node.server
     term = node.server.current_term
     past_terms = {past.current_term: past for past in before.past_terms} if before else {}
@@ -122,7 +122,7 @@ def permute_raft(value: Any, permutation: Permutation) -> Any:
 class Committed(core.Value, frozen=True):
     """An applied entry, and the term of the server that applied it first.
 
-    No client can have an answer before that, so an entry counts as acknowledged from then on.
+    No client can get an answer before the entry is first applied, so the entry counts as acknowledged from then on.
     """
 
     entry: core.Entry
@@ -130,7 +130,7 @@ class Committed(core.Value, frozen=True):
 
 
 class ModelRead(core.Value, frozen=True):
-    """A linearizable read: committed entries at its start, and entries in its answer."""
+    """A linearizable read, with the number of entries committed when it started, and the number its answer reflects."""
 
     number: int
     committed_before: int
@@ -138,7 +138,7 @@ class ModelRead(core.Value, frozen=True):
 
 
 class Counts(core.Value, frozen=True):
-    """Numbers of the events that the bounds limit."""
+    """The number of times that each bounded event has occurred."""
 
     writes: int = 0
     forwards: int = 0
@@ -156,11 +156,11 @@ LIMITED_BY = {name: name for name in Counts.__struct_fields__} | {
     "forwards": "writes",
     "read_rounds": "reads",
 }
-"""The bound of each count."""
+"""Maps each field of `Counts` to the field of `Bounds` that limits it."""
 
 
 Election = tuple[int, int]
-"""The term and the winner of an election. A plain pair, as it is in saved counterexamples."""
+"""The term and the winner of an election. It is a plain pair because saved counterexamples store it in that form."""
 
 
 class HistoryVariables(Counts, frozen=True):
@@ -188,10 +188,10 @@ class ModelReadAnswer(core.Value, frozen=True):
 
 
 class ActionLabel(Counts, frozen=True):
-    """The relevant facts about a step. They do not depend on the history, so they are computed once for each step."""
+    """The facts about a step that the constraint needs. They are independent of the history, so they can be cached."""
 
     forbidden: bool = False
-    """Whether the bounds exclude the step after any history."""
+    """Whether the bounds forbid the step regardless of the history."""
     command: bytes | None = None
     """The command, if the input is a client's write."""
     read: int | None = None
@@ -213,11 +213,11 @@ class BoundsConstraint(LabelledConstraint):
     def __init__(self, bounds: Bounds) -> None:
         self.bounds = bounds
         self.initial = HistoryVariables()
-        # On a network that is a set, a repeated forward adds nothing; elsewhere it is another message.
+        # A duplicating network is a set, so forwarding a write again adds nothing. On others, it adds a message.
         self._counts_forwards = bounds.network is not Network.DUPLICATING
 
     def label(self, pid: int, before: ModelNode, input: ModelInput | Deliver, step: Step) -> ActionLabel | None:
-        """Return the facts about a step that matter to the history; None if it has none."""
+        """Return the facts about a step that matter to the bounds or the history, or None if there are none."""
         after: ModelNode = step.state  # type: ignore[assignment]
         was = before.server
         server = after.server
@@ -250,19 +250,25 @@ class BoundsConstraint(LabelledConstraint):
         return None if label == NOTHING else label
 
     def _ends_joint(self, before: core.ServerState, step: Step) -> bool:
-        """Whether a heartbeat timeout is part of a change, and so not limited: it has appended an entry.
+        """Return whether a heartbeat timeout has ended joint consensus, which it does by appending an entry.
 
-        A leader's step without any effect counts, too: it stands for one that has raised, see `forbids`.
+        Such a timeout is part of a membership change, so it does not count as a heartbeat. The result is also True for
+        a leader's step without any effect, because `forbids` uses such a step in place of one that raised.
         """
         after: core.ServerState = step.state.server  # type: ignore[attr-defined]
         is_missing = after is before and before.role is core.Role.LEADER and not (step.sends or step.outputs)
         return self.bounds.joint and (is_missing or after.log.last_index > before.log.last_index)
 
     def forbids(self, history: HistoryVariables, pid: int, before: ModelNode, input: Any) -> bool:
-        """A step without an effect stands for the missing one: the bounds forbid it least."""
+        """Return whether the bounds forbid an input for which the server raised an exception.
+
+        There is no step to judge, so a step without any effect takes its place. The bounds are most lenient with such a
+        step, so they do not hide an exception that could occur within them.
+        """
         return self.observe(history, pid, before, input, Step(before)) is FORBID
 
     def _is_forbidden(self, pid: int, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
+        """Return whether a step crosses a cut link, or starts a campaign that `terms` or `candidates` excludes."""
         bounds = self.bounds
         if isinstance(input, Deliver) and ((pid, input.sender) in bounds.cut or (input.sender, pid) in bounds.cut):
             return True
@@ -272,9 +278,10 @@ class BoundsConstraint(LabelledConstraint):
         return False
 
     def _campaigns(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
-        """Whether a step begins a campaign for the next term, in one of the three ways that the bounds limit.
+        """Return whether a step starts a campaign for the next term, in one of the three ways that the bounds limit.
 
-        Wrong rules may have other ways. These are not limited, so that the properties see them.
+        These are an election timeout, a TimeoutNow, and a vote request that makes a learner campaign. Faulty rules may
+        start campaigns in other ways, which stay unlimited so that the properties see them.
         """
         was = before.server
         server: core.ServerState = step.state.server  # type: ignore[attr-defined]
@@ -287,7 +294,7 @@ class BoundsConstraint(LabelledConstraint):
         return isinstance(input, core.ElectionTimeout)
 
     def update(self, history: HistoryVariables, label: ActionLabel) -> HistoryVariables | Prohibition:
-        """Return the history after a step, FORBID if the step is out of bounds."""
+        """Return the history after a step, or FORBID if the step exceeds the bounds."""
         counts = {name: getattr(history, name) + getattr(label, name) for name in LIMITED_BY}
         # Clients send their writes in the order of their numbers: any other order would only rename them.
         is_next_write = label.command in (None, command(history.writes + 1))
@@ -345,7 +352,7 @@ def answered_in(before: ModelNode, step: Step) -> tuple[ModelReadAnswer, ...]:
 
 
 def with_answer(reads: tuple[ModelRead, ...], answer: ModelReadAnswer) -> tuple[ModelRead, ...]:
-    """Return the reads with one answered; a client ignores further answers."""
+    """Return the reads with `answer` recorded. Only the first answer to a read counts, as it would for a client."""
     return tuple(
         replace(read, answered_from=answer.applied)
         if read.number == answer.request_id and read.answered_from is None

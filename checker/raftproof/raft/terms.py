@@ -1,10 +1,12 @@
 """Adapts the Raft model to the search that explores one term at a time, with the term as its `Clock`.
 
-`HistoryVariables` records events in real time, which sorting by term would change. `TermHistory` records the same facts
-as sets. It allows every behaviour within the bounds, and whenever such a behaviour violates a property, the sorted
-behaviour violates it under `TermHistory`.
-It also allows more. Crashes, heartbeats, compactions, transfers and quorum timeouts are not counted: a bound above 0
-allows any number of them, which needs fewer states than counting. For writes, see `TermConstraint._may_write`.
+That search sorts the steps of a behaviour by term. `HistoryVariables` records events in real-time order, which sorting
+would change, so `TermHistory` records the same facts as sets. Every behaviour within the bounds is still allowed, and
+whenever such a behaviour violates a property, the sorted behaviour violates it under `TermHistory`.
+
+The adapted model also allows more behaviours. Crashes, heartbeats, compactions, transfers and quorum timeouts are not
+counted, because counting needs more states: a bound above 0 allows any number. For writes, see
+`TermConstraint._may_write`.
 """
 
 from collections import Counter
@@ -44,15 +46,15 @@ UNDERSTAND_TERM_HISTORY = {
 
 
 def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
-    """Return whether the named properties can be checked term by term within some bounds.
+    """Return whether the named properties can be checked term by term within these bounds.
 
-    Linearizable Reads depends on real time, and forwarded requests cross terms. Fixed candidates and cut links already
-    make the ordinary search small.
+    Reads rule that out because Linearizable Reads depends on real time, and forwarding because forwarded requests cross
+    terms. With fixed candidates or cut links, the ordinary search is already small.
     """
     of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"}
     of_cluster.update(CONTINUING_PROPERTIES)
     if not bounds.reads:
-        of_cluster.remove(properties.LINEARIZABLE_READS.name)  # it is not checked then
+        of_cluster.remove(properties.LINEARIZABLE_READS.name)  # without reads, it has nothing to check
     if of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY:
         return False
     has_hints = bounds.candidates or bounds.cut
@@ -70,13 +72,13 @@ UNCOUNTED = {
 
 
 def without_counts(bounds: Bounds) -> Bounds:
-    """Return the bounds that a check by terms announces: any number of each uncounted event that may occur at all."""
+    """Return the bounds that a term-by-term check claims, in which each `UNCOUNTED` bound above 0 is unlimited."""
     unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name)}
     return replace(bounds, **unlimited)
 
 
 def narrowing_to(fallback: Bounds, reason: str) -> Narrowing:
-    """Return what a search within the `fallback` bounds leaves out, compared with the search by terms."""
+    """Describe how a search within the `fallback` bounds covers less than the term-by-term search would have."""
     requested = []
     checked = []
     for name, (singular, plural) in UNCOUNTED.items():
@@ -93,7 +95,10 @@ def narrowing_to(fallback: Bounds, reason: str) -> Narrowing:
 
 
 def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System:
-    """Return a `raft_system` with a clock. A `case` fixes the terms of the first writes, and then of the changes."""
+    """Adapt a `raft_system` to the term-by-term search, by giving it a clock and a `TermConstraint`.
+
+    If a `case` is given, it lists the terms in which the writes must occur, followed by those of membership changes.
+    """
     has_majorities = not (bounds.changes or bounds.has_own_quorums)
     voting = Voting(
         vote_of=lambda node: node.server.voted_for,
@@ -116,14 +121,14 @@ def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System
 
 
 def is_evidence(message: core.Message) -> bool:
-    """Return whether the safety of an elected leader relies on a message: not on votes, and not on rejections."""
+    """Return whether an elected leader relies on a message for safety. Vote messages and rejections do not count."""
     if isinstance(message, core.AppendEntriesResponse):
         return message.success
     return not isinstance(message, core.VoteRequest | core.VoteResponse)
 
 
 AppliedEntries = frozenset[tuple[int, core.Entry, int]]
-"""Applied entries, each with its index before it, and the term of the server that applied it after it."""
+"""Applied entries, as triples of the index, the entry, and the term of the server that applied it."""
 
 
 class TermLabel(core.Value, frozen=True):
@@ -131,7 +136,7 @@ class TermLabel(core.Value, frozen=True):
 
     forbidden: bool = False
     write: tuple[int, int] | None = None
-    """The number of a client's write, and the term of the leader that gets it."""
+    """The number of a client's write, and the term of the leader that receives it."""
     changes: tuple[int, ...] = ()
     elected_in: int | None = None
     applied: AppliedEntries = frozenset()
@@ -145,12 +150,12 @@ class TermHistory(core.Value, frozen=True):
 
     writes: frozenset[tuple[int, int]] = frozenset()
     changes: tuple[int, ...] = ()
-    """The terms of the membership changes, in ascending order. They are 0 unless the case fixes any."""
+    """The term of each membership change, in ascending order. All are recorded as 0 unless the case fixes any."""
     elected: tuple[Election, ...] = ()
-    """The elections of the latest term that has any, with serial numbers in place of servers. Before them, an election
-    of term 0 stands for all earlier terms, whose elections were checked when they were the latest."""
+    """The elections of the latest term that has any, with serial numbers in place of the winners. One election of term
+    0 precedes them and stands for all earlier terms, each of which was checked while it was the latest."""
     applied: AppliedEntries = frozenset()
-    """Each entry only with the earliest term, which is the one that demands the most of later leaders."""
+    """The applied entries. Only the earliest term of each is kept, because it demands the most of later leaders."""
 
     @property
     def committed(self) -> tuple[Committed, ...]:
@@ -178,7 +183,7 @@ class TermConstraint(LabelledConstraint):
             return None
         if exact.forbidden or exact.read_rounds or (exact.heartbeats and not self._bounds.heartbeats):
             return TermLabel(forbidden=True)
-        # Broken rules may lead in any term, and the request must still belong to a case.
+        # Faulty rules may have a leader in a term outside the bounds. Clamp it, so that the request belongs to a case.
         term = max(1, min(before.server.current_term, self._bounds.terms))
         write = None
         if exact.writes:
@@ -209,10 +214,11 @@ class TermConstraint(LabelledConstraint):
         )
 
     def _may_write(self, history: TermHistory, number: int, term: int) -> bool:
-        """Return whether a leader may get a write.
+        """Return whether the leader of `term` may receive the client's write with this `number`.
 
-        Clients number their writes in real time, so a deposed leader may get a later write than its successor. Rules
-        may inspect commands, so the writes are not renumbered. Instead, a term may leave writes to later terms.
+        Clients number their writes in real time, so a deposed leader may receive a later write than its successor. The
+        writes cannot be renumbered, because rules may inspect commands. Instead, a term takes its writes in ascending
+        order, and may skip any write that a later term could still take.
         """
         terms = dict(history.writes)
         if number in terms or self._fixed_terms.get(number, term) != term:
@@ -236,6 +242,7 @@ def with_election(elected: tuple[Election, ...], term: int) -> tuple[Election, .
 
 
 def with_earliest_terms(applied: AppliedEntries) -> AppliedEntries:
+    """Return the applied entries, keeping only the earliest term for each pair of an index and an entry."""
     earliest: dict[tuple[int, core.Entry], int] = {}
     for index, entry, term in applied:
         earliest[index, entry] = min(term, earliest.get((index, entry), term))
@@ -243,7 +250,7 @@ def with_earliest_terms(applied: AppliedEntries) -> AppliedEntries:
 
 
 def permute_by_terms(value: Any, permutation: Permutation) -> Any:
-    """Rename the servers in a value of `permute_raft`, in a `TermHistory`, or in a log that serves as a key."""
+    """Rename the servers in a `TermHistory`, in a log that serves as a key, or in any value of `permute_raft`."""
     if isinstance(value, TermHistory):
         applied = frozenset((index, permute_entry(entry, permutation), term) for index, entry, term in value.applied)
         return structs.replace(value, applied=applied)

@@ -39,7 +39,7 @@ def leadership(node: ModelNode) -> LeaderView | None:
 
 
 def nothing(_: Any) -> None:
-    """Return nothing: the predicate does not depend on it."""
+    """Return None. This is the view for a predicate that does not depend on the servers' states."""
 
 
 def entries_committed(history: HistoryVariables) -> core.Entries:

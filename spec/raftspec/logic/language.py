@@ -214,7 +214,7 @@ Sign = Literal["+", "if", "=", "<=", "<", "not", "and", "or", "implies"]
 
 @dataclass(frozen=True, eq=False)
 class Operator(Expression):
-    """An operator applied to operands. "if" takes a condition and two values; "and" and "or" take any number."""
+    """An operator applied to operands. "if" takes a condition and two values; "and" and "or" are variadic."""
 
     sign: Sign
     operands: tuple[Expression, ...]
@@ -382,7 +382,7 @@ class Derivation:
     def parts(self) -> tuple[ForAll, Expression, Expression]:
         """Return the proposition's formula, its premise and its conclusion.
 
-        Raises SpecificationError unless it has the form for_all(..., implies(...)).
+        Raises SpecificationError unless the formula has the form for_all(..., implies(...)).
         """
         match self.proposition.formula:
             case ForAll(body=Operator("implies", (premise, conclusion))) as formula:
@@ -441,7 +441,7 @@ class Specification:
         raise SpecificationError(f"there is no action {name!r}; there are: {', '.join(a.name for a in self.actions)}")
 
     def with_action(self, changed: Action) -> "Specification":
-        """Return the specification with the action of the same name replaced."""
+        """Return a copy of the specification in which `changed` replaces the action of the same name."""
         self.action(changed.name)
         return replace(self, actions=tuple(changed if a.name == changed.name else a for a in self.actions))
 

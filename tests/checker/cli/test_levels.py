@@ -83,6 +83,12 @@ def test_only_unnamed_bounds_grow(
     assert [level for level in plan if level.traces_code] == plan[-1:]
 
 
+def test_no_level_allows_more_crashes_than_the_last() -> None:
+    """The smaller levels have no second term, and so no fixed candidate that would prevent the search by terms."""
+    plan = plan_levels(problem_within(Bounds(crashes=1, candidates={2: 1})), named=())
+    assert [level.goes_by_terms for level in plan] == [False] * 3
+
+
 def test_a_level_without_the_requested_property_is_skipped() -> None:
     plan = plan_levels(problem_within(DEFAULTS), (), ["a conflicting suffix is truncated"])
     assert {level.bounds.terms for level in plan} == {2}

@@ -2,7 +2,7 @@
 
 A duty *falls due* when every design of Raft that we know would have to act, and is then either met or *neglected*. What
 depends on a library's design is an *optional* duty, which applies only if the adapter promises it. A neglect is a
-deviation; only a recovery that stalls makes it a violation. docs/reference/duties.md lists the duties.
+deviation, and becomes a violation only if a recovery stalls. docs/reference/duties.md lists the duties.
 
 - `elections`, `timers`, `replication`, `requests` and `transfers` contain the duties, one function for each.
 - `definition` says what a duty is, and `catalogue` collects them and relates them to the laws of the liveness proof.

@@ -1,4 +1,4 @@
-"""All duties, and the laws of the liveness proof for which there is none."""
+"""The catalogue of all duties, and the laws (step lemmas) of the liveness proof that no duty corresponds to."""
 
 from collections.abc import Mapping
 
@@ -44,10 +44,10 @@ LAWS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
         "keeps_only_current_reads",
     ),
     "The law states a choice of our own core, and correct libraries choose otherwise.": (
-        "members_move_forward",  # they take removed servers back
-        "restarts_with_its_members",  # they send a change before they have written it
-        "votes_only_on_request",  # they record the leader as their vote
-        "appends_on_request",  # they append entries for reads and sessions
+        "members_move_forward",  # libraries may add a removed server again
+        "restarts_with_its_members",  # libraries may send a change before they have written it
+        "votes_only_on_request",  # libraries may record the leader as their vote
+        "appends_on_request",  # libraries may append entries for reads and sessions
     ),
 }
-"""For each reason, the laws (`raftproof.prove.liveness.laws`) that no duty stands for."""
+"""The laws in `raftproof.prove.liveness.laws` that have no corresponding duty, grouped by the reason."""

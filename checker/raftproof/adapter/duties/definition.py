@@ -1,4 +1,4 @@
-"""What a duty is: a rule that looks at one turn of a server, and says whether something fell due and was done."""
+"""Defines a duty: a rule that examines one turn of a server, and says whether an action was due and was taken."""
 
 import inspect
 from collections.abc import Callable, Collection, Iterator
@@ -13,13 +13,13 @@ from raftproof.adapter.duties.turns import Input, ObservedTurn
 
 @dataclass(kw_only=True)
 class Turn(ObservedTurn):
-    """All that a duty can look at: a turn, and the `memory` of its server, which does not include that turn yet."""
+    """Everything that a duty can examine: a turn, and its server's `memory` as it was before that turn."""
 
     memory: ServerMemory
 
     @property
     def leadership(self) -> TermInOffice:
-        """The memory of the server's term in office, for a duty of leaders."""
+        """What is known about the server's current term as leader. Only the duties of leaders may use this."""
         assert self.memory.leadership is not None
         return self.memory.leadership
 
@@ -31,7 +31,7 @@ class Due(NamedTuple):
         is_met: Whether the server has done what it had to.
         peer: The other server that is concerned, if there is one.
         since: The position of the earliest event on which the duty rests, if that is not in the present turn.
-        is_met_later: Gives a leader a few heartbeat rounds: the duty is also met by a later turn that passes this test.
+        is_met_later: If set, the duty is also met by a turn in the next few heartbeat rounds that passes this test.
     """
 
     is_met: bool
@@ -46,7 +46,7 @@ Subject = Literal["leader", "other", "any"]
 """The servers that have a duty, by their role at the start of a turn."""
 
 SWITCHABLE_FEATURES = ("check_quorum", "hears_leader")
-"""An option of a library may switch these off. So in a run that sets options, their duties need a promise."""
+"""The features that a library option may disable. If a run sets options, their duties apply only when promised."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,8 +56,8 @@ class Duty:
     Attributes:
         rule: Yields the occasions on which the duty falls due in a turn. Its name and its summary are the duty's.
         subject: The servers that have the duty.
-        inputs: The inputs at which it can fall due; empty for all.
-        neglect: Completes the sentence "Server 1 ..." for a neglect. It may contain "{peer}".
+        inputs: The inputs at which the duty can fall due. If empty, it can fall due at any input.
+        neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
         source: Where the Raft paper or the thesis demands the duty.
         laws: The laws of our liveness proof that the duty stands for.
         needs: The capability or the promise that implies the duty, or "" if every library has it.
@@ -85,7 +85,7 @@ class Duty:
         return (inspect.getdoc(self.rule) or "").partition("\n\n")[0].replace("\n", " ")
 
     def applies(self, can: Collection[str], promises: Collection[str], has_options: bool = False) -> bool:
-        """Return whether a run holds its servers to the duty. `has_options`: it sets options of the library."""
+        """Return whether the duty applies to a run. `has_options` says whether the run sets any library options."""
         if self.is_optional or (has_options and self.needs in SWITCHABLE_FEATURES):
             return self.name in promises
         return not self.needs or self.needs in can or self.needs in promises
@@ -101,5 +101,5 @@ def duty(
     is_optional: bool = False,
     waits_for_disk: bool = True,
 ) -> Callable[[Rule], Duty]:
-    """Make a rule a duty. The arguments are the attributes of `Duty`."""
+    """Return a decorator that turns a rule into a `Duty`. The arguments become the attributes of the duty."""
     return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, needs, is_optional, waits_for_disk)

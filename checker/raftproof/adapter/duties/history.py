@@ -1,4 +1,4 @@
-"""What the servers of a run have in common: their present views, the messages, and the answers to clients."""
+"""Cluster-wide facts about a run: the current view of each server, the sent messages, and the answers to clients."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -25,7 +25,7 @@ class RunTime(NamedTuple):
 
 
 class TrackedRequest(NamedTuple):
-    """A client's write, read or transfer: its event, the position of that event, and its server's term then."""
+    """A client's write, read or transfer, with its position in the run and the receiving server's term at that time."""
 
     event: ClusterEvent
     position: int
@@ -37,12 +37,13 @@ class SentMessage:
     """A message, and what is known about it.
 
     Attributes:
-        at: When it was sent.
-        is_explained: Whether it was sent in a clear turn. Only then are the next three attributes known.
-        cause: The message in whose turn it was sent, unless that had been delivered before.
-        request: The client's request that it forwards.
+        at: When the message was sent.
+        is_explained: Whether the message was sent in a clear turn (see `turns`). Only then are the next three
+            attributes known.
+        cause: The received message that caused this message, or None if that delivery was a duplicate.
+        request: The client request that the message forwards.
         reason: For a vote request, why its sender campaigns.
-        is_handled: Whether it has been received in a clear turn.
+        is_handled: Whether the message has been received in a clear turn.
     """
 
     message: msg.Message
@@ -63,10 +64,10 @@ class RunHistory:
         clock: The library's timers, in a run with ticks.
         views: Each server after its last event.
         down: The servers that are crashed, or may have stopped after a failed write.
-        started: For each server, the position of the event in which it has last started.
+        started: For each server, the position of its last crash, restart or failed write.
         campaigned: For each server, the position of the last turn in which it may have begun a campaign.
-        timed_out: For each server, the position of the last request that has let an election timeout pass, or
-            has ended a call.
+        timed_out: For each server, the position of the last event in which an election timeout passed or a remote
+            call failed.
         settled: The names of the reads that were answered or refused.
         has_transfers: Whether any server was asked for a transfer.
     """
@@ -98,7 +99,7 @@ class RunHistory:
         return self._by_id[message.id]
 
     def sent_since(self, position: int, sender: str, receiver: str) -> Iterator[SentMessage]:
-        """Yield the messages on a link from an event on, the latest first."""
+        """Yield the messages from `sender` to `receiver` that were sent at or after `position`, newest first."""
         for sent in reversed(self._by_link[sender, receiver]):
             if sent.at.position < position:
                 return

@@ -1,4 +1,4 @@
-"""The part of a server's memory that lasts for one term in office: its followers, its reads and its transfer."""
+"""What is remembered about a leader for one term: its followers, its pending reads and its leadership transfer."""
 
 from dataclasses import dataclass, field
 from typing import Literal
@@ -14,10 +14,10 @@ from raftproof.adapter.duties.views import ReportedServer
 from raftproof.oracle import steps as msg
 
 READ_ROUNDS = 2
-"""The heartbeat rounds, each answered by a quorum, after which a read is overdue. The first may predate the read."""
+"""A read is overdue after a quorum has answered this many heartbeat rounds. The first round may predate the read."""
 
 TRANSFER_TIMEOUTS = 2
-"""The election timeouts after which a transfer is overdue. The thesis says about one (3.10)."""
+"""A transfer is overdue after this many election timeouts. The thesis suggests about one (section 3.10)."""
 
 
 @dataclass
@@ -25,21 +25,22 @@ class MemberLink:
     """What a leader knows about one other member.
 
     Attributes:
-        last_sent: When the leader has last sent it entries or a heartbeat.
-        heard_tick: When it may last have counted as active.
-        answered: When the latest message that it has accepted was sent.
+        last_sent: When the leader last sent the member entries or a heartbeat.
+        heard_tick: The last tick at which the leader may have counted the member as active.
+        answered: When the leader sent the latest message that the member has accepted.
         acknowledged: The index up to which the leader has to know that their logs match.
-        last_request: The latest entries or snapshot. A leader may ignore the answers to earlier ones.
+        last_request: The latest AppendEntries or snapshot sent. A leader may ignore answers to earlier requests.
         is_waiting: Whether the answer to `last_request` may be outstanding.
-        is_pipelined: Whether it was sent while an earlier one was unanswered. A leader may handle answers in order.
+        is_pipelined: Whether `last_request` was sent while an earlier request was unanswered. A leader may handle
+            answers only in order.
         unanswered: The requests with entries that were neither answered nor repeated, nor covered by the match index.
-        is_heartbeat: Whether it is an empty heartbeat, whose rejection may only make the leader begin to probe.
+        is_heartbeat: Whether `last_request` is an empty heartbeat, whose rejection may merely start the probing.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
-        has_snapshot: Whether it was sent a snapshot. A leader that awaits one may probe without backing off.
-        silent_heartbeats: The heartbeat timeouts since `last_sent`, or since the reply to a call.
+        has_snapshot: Whether the member was sent a snapshot. The leader may then probe without backing off.
+        silent_heartbeats: The number of heartbeat timeouts since `last_sent`, or since the reply to a call.
         round_start: The position of the last heartbeat.
         progress: The state of the member's replication at that heartbeat.
-        stuck_rounds: The rounds in a row in which nothing was lost, and `progress` did not change.
+        stuck_rounds: The number of consecutive rounds in which no message was lost and `progress` did not change.
     """
 
     last_sent: RunTime
@@ -122,7 +123,7 @@ class MemberLink:
         return bool(responses) and all(sent.is_handled for sent in (*earlier, *responses))
 
     def progress_of(self, turn: ObservedTurn, peer: str) -> object:
-        """Return a value that changes as the member catches up; None if it is not behind, or is busy by itself."""
+        """Return a value that changes as the member catches up, or None if it is up to date, busy or removed."""
         leader, follower = turn.before, turn.history.views[peer]
         is_behind = follower.log_position < leader.log_position or follower.state.commit < leader.state.commit
         is_busy = follower.pending or follower.applied < follower.state.commit or follower.was_removed(peer)
@@ -135,13 +136,13 @@ class MemberLink:
 
 @dataclass
 class OwedRead:
-    """A read that a leader has got.
+    """A read that a leader has received, and has yet to answer or refuse.
 
     Attributes:
-        arrival: The position of the turn in which it has reached the leader.
+        arrival: The position of the turn in which the read reached the leader.
         kind: "early" if the leader had not committed an entry of its term, "late" if the read is from an older term.
         round_start: The position of the heartbeat that began the present round.
-        rounds: The earlier rounds that a quorum has answered.
+        rounds: The number of earlier rounds that a quorum has answered.
     """
 
     request: TrackedRequest
@@ -165,7 +166,7 @@ class OwedRead:
         return reader == turn.server if self.request.position == self.arrival else self._has_reached(turn, reader)
 
     def _has_reached(self, turn: ObservedTurn, reader: str) -> bool:
-        """Return whether the server that has forwarded the read has all that it needs, and no reason to forget it."""
+        """Return whether `reader`, which forwarded the read, can now answer it and has had no reason to drop it."""
         history = turn.history
         view = history.views[reader]
         is_undisturbed = history.started[reader] < self.request.position and history.campaigned[reader] < self.arrival
@@ -178,7 +179,7 @@ class OwedRead:
 
 @dataclass
 class OngoingTransfer:
-    """A transfer that a leader may be busy with. `target` is None unless that is certain."""
+    """A leadership transfer that may be in progress. `target` is None unless the transfer is certainly in progress."""
 
     target: str | None
     tick: int
@@ -186,15 +187,15 @@ class OngoingTransfer:
 
 @dataclass
 class TermInOffice:
-    """A leader's term in office.
+    """What is known about a leader during one term.
 
     Attributes:
-        inherited: The last index of its log before it was elected. All later entries are of its term.
+        inherited: The leader's last log index before its election. All later entries belong to its term.
         was_asked_to_transfer: Whether a transfer may have begun in this term, even if it is over.
-        targets: The servers for which the leader may have been asked to step aside.
-        invited: The servers that it was asked to add.
-        is_preparing_change: Whether it has sent entries to an invited server that is no member yet.
-        may_know_newer_term: Whether it has received a message of a newer term, and stayed in office.
+        targets: The servers to which the leader may have been asked to transfer leadership.
+        invited: The servers that the leader was asked to add.
+        is_preparing_change: Whether the leader has sent entries to an invited server that is not yet a member.
+        may_know_newer_term: Whether the leader has received a message of a newer term without stepping down.
         has_timed_out: Whether a request has let an election timeout pass in this term, which ends any lease.
     """
 
@@ -228,7 +229,7 @@ class TermInOffice:
         return None
 
     def has_lease(self, turn: ObservedTurn) -> bool:
-        """Return whether the leader has no reason to doubt its quorum. Otherwise, it may refuse requests."""
+        """Return whether the leader has no reason to doubt its quorum. A leader in doubt may refuse requests."""
         clock = turn.history.clock
         if clock is None:
             return not self.has_timed_out or self.answered_by_quorum(turn) is not None

@@ -1,7 +1,7 @@
-"""What earlier turns have shown about a server, but no step reports: whom it follows, who has answered it, and so on.
+"""Facts about a server that earlier turns imply but no step reports, such as whom it follows and who has answered it.
 
-Some facts make a duty fall due, and others excuse a server. A fact of the first kind is kept only if it is certain, and
-a fact of the second kind as soon as it is possible. So a turn that is not clear can only excuse.
+Some facts make a duty fall due, and others excuse the server. The first kind is recorded only when it is certain, and
+the second kind as soon as it is possible. A turn that is not clear (see `turns`) can therefore only excuse a server.
 """
 
 from dataclasses import dataclass, field
@@ -21,17 +21,17 @@ from raftproof.oracle import steps as msg
 
 @dataclass
 class Campaign:
-    """One round of asking for votes or pre-votes. Each set includes the server itself if it counts in its favour."""
+    """One round of vote or pre-vote requests. Both sets of grants include the campaigning server itself."""
 
     position: int
     reason: CampaignReason | None
     granted: set[str]
-    """The servers whose answer to a request of this round has arrived, and was a grant."""
+    """The servers whose grant for a request of this round has arrived."""
     maybe_granted: set[str]
-    """A late grant for an earlier round may count, too: with PreVote, the rounds have the same term."""
+    """The servers whose grant may count. This includes late grants for earlier PreVote rounds, which share the term."""
     refused: set[str] = field(default_factory=set)
     may_have_expired: bool = False
-    """Whether a heartbeat interval has passed, after which a library that makes remote calls may have ended them."""
+    """Whether a heartbeat interval has passed, so that a library that uses remote calls may have cancelled them."""
 
     def is_granted_by(self, response: SentMessage) -> bool:
         """Return whether a response is a grant that the server has to count."""
@@ -47,17 +47,19 @@ def is_grant(message: msg.Message) -> bool:
 
 @dataclass
 class ServerMemory:
-    """A server since its last start.
+    """What is known about a server from its turns since it last started.
 
     Attributes:
-        leader: The leader that it certainly follows.
-        heard_leader: When it has certainly heard that leader last.
-        voted: When it has last granted a vote or begun a campaign, if that is the last thing to reset its timer.
-        lease_tick: When it may last have heard any leader; None if it has certainly campaigned since.
-        timer_tick: When its election timer may last have been reset.
-        excuse: Why it may begin a campaign at any input. A library may put one off, say, until it has a connection.
-        was_refused: Whether a voter has refused it since it last asked. It may then give better candidates more time.
-        campaign: Its present campaign, if that began with the usual requests for votes.
+        leader: The leader that the server certainly follows.
+        heard_leader: The last time at which the server certainly heard from that leader.
+        voted: When the server last granted a vote or began a campaign, if nothing has reset its timer since.
+        lease_tick: The last tick at which the server may have heard a leader; None if it has since campaigned.
+        timer_tick: The last tick at which the election timer may have been reset.
+        excuse: Why the server may begin a campaign at any input. A library may postpone a campaign, for example until
+            it has a connection.
+        was_refused: Whether a voter has refused the server's latest campaign. The server may then wait longer, to give
+            better candidates time.
+        campaign: The server's current campaign, if it began with the usual requests for votes.
     """
 
     lease_tick: int | None
@@ -71,7 +73,7 @@ class ServerMemory:
     leadership: TermInOffice | None = None
 
     def note(self, turn: ObservedTurn) -> None:
-        """Add a turn, after its duties have been checked."""
+        """Update the memory with a turn. Call this after the turn's duties have been checked."""
         self._note_campaign(turn)
         self._note_timers(turn)
         if turn.after.role != "leader":

@@ -16,12 +16,12 @@ from raftproof.adapter.protocol import ClusterEvent
 from raftproof.oracle import steps as msg
 
 GRACE_ROUNDS = 2
-"""The heartbeat rounds that a leader may take to append a request: it may batch writes, or first check on a learner."""
+"""How many heartbeat rounds a leader may take to append a request. It may batch writes, or first check on a learner."""
 
 ROUTINE_INPUTS = ("heartbeat", "tick", "read", "apply", *TO_LEADER)
 
 DutyCounts = Counter[tuple[str, bool, bool]]
-"""How often duties fell due, by a duty's name, whether it applied to the run, and whether it was met."""
+"""How often duties fell due, keyed by the duty's name, whether it applied to the run, and whether it was met."""
 
 
 class Neglect(NamedTuple):
@@ -54,7 +54,7 @@ class GracePeriod:
     rounds: int = 0
 
     def is_over(self, turn: Turn) -> bool:
-        """Count the rounds that a quorum and the concerned member answer, and return whether they were enough."""
+        """Count a heartbeat round if a quorum and the affected member answered it; return whether time has run out."""
         if turn.is_heartbeat:
             link = turn.leadership.links.get(self.due.peer or "")
             answers = [turn.leadership.answered_by_quorum(turn), *([link.answered] if link else [])]
@@ -72,7 +72,7 @@ def duties_at(input: Input, is_leader: bool, waits_for_disk: bool) -> list[Duty]
 
 
 class DutyMonitor:
-    """Watches one run. Optional duties that are not promised are counted, too, so that a report can suggest them.
+    """Checks the duties in one run. It also counts optional duties that were not promised, so reports can suggest them.
 
     Attributes:
         counts: How often each duty fell due.
@@ -92,7 +92,7 @@ class DutyMonitor:
         self._grace_periods: dict[str, GracePeriod] = {}
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
-        """Some libraries stop for good when they see their own removal, so these servers have no duties."""
+        """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
 
     def begin(self, views: Mapping[str, ReportedServer], steps: Sequence[msg.TraceStep]) -> None:
         self.history.views.update(views)
@@ -100,7 +100,7 @@ class DutyMonitor:
         self.history.add_outputs(steps, RunTime(self._position, 0))
 
     def has_open_requests(self, leader: str) -> bool:
-        """Return whether a few more heartbeat rounds would decide a duty towards a client."""
+        """Return whether `leader` may owe a client something that a few more heartbeat rounds would settle."""
         leadership = self._memories[leader].leadership
         has_reads = leadership is not None and bool(leadership.reads)
         return has_reads or leader in self._grace_periods or leader in self._open_turns
@@ -113,7 +113,10 @@ class DutyMonitor:
         steps: Sequence[msg.TraceStep],
         view: ReportedServer,
     ) -> None:
-        """Add the event at a position in the run, with its delivered message, its steps, and its server after them."""
+        """Record the event at `position` in the run, and check the duties that fall due.
+
+        `message` is the delivered message, `steps` are the reported steps, and `view` is the server's state after them.
+        """
         self._position = position
         server, history = event.server, self.history
         self._ticks[server] += event.do == "tick"
@@ -162,7 +165,7 @@ class DutyMonitor:
         return Turn(event, at, received, is_repeated, has_arrived, is_clear, history, view, view, memory=memory)
 
     def _forget(self, turn: Turn) -> None:
-        """Begin a new memory for a server that crashes, restarts, or may stop because a write has failed."""
+        """Reset the memory of a server that crashes, restarts, or may stop because a write has failed."""
         server, history = turn.server, self.history
         self._memories[server] = ServerMemory(lease_tick=turn.at.tick, timer_tick=turn.at.tick)
         self._grace_periods.pop(server, None)
@@ -207,7 +210,7 @@ class DutyMonitor:
             self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, since))
 
     def _explain_messages(self, turn: Turn) -> None:
-        """Record where the messages of a clear turn come from."""
+        """Record what caused each message that a clear turn sends, and mark the received message as handled."""
         if turn.received:
             turn.received.is_handled = True
         for message in turn.sends:

@@ -7,7 +7,7 @@ from raftproof.adapter.duties.history import FROM_LEADER
 from raftproof.oracle import steps as msg
 
 STUCK_ROUNDS = 4
-"""The heartbeat rounds without a lost message after which a follower that is behind must have made progress."""
+"""A lagging follower must make progress within this many heartbeat rounds in which no message is lost."""
 
 # Followers
 
@@ -144,7 +144,7 @@ def commit_in_time(turn: Turn) -> Iterator[Due]:
 
 
 def tells_waiting_members(turn: Turn) -> Iterator[Due]:
-    """Demand a message to each member that has acknowledged the leader's whole log, so that nothing is in flight."""
+    """Require a message to each member that has acknowledged the leader's whole log and has no request in flight."""
     if turn.stays_leader and turn.is_steady_voter(turn.server):
         for peer, link in turn.leadership.links.items():
             if link.is_up_to_date(turn) and turn.after.is_member(peer):

@@ -10,7 +10,7 @@ from raftproof.oracle import steps as msg
 
 
 def gets_write(turn: Turn) -> bool:
-    """Return whether a leader gets a new write while no transfer, removal or lost quorum may stop it."""
+    """Return whether a leader receives a new write, and no transfer, removal or lost quorum lets it refuse."""
     request = turn.request
     if request is None or request.event.do != "propose" or turn.is_repeated or turn.leadership.transfer:
         return False

@@ -7,10 +7,10 @@ from raftproof.adapter.duties.history import RunTime
 from raftproof.adapter.duties.leadership import MemberLink
 
 SILENT_HEARTBEATS = 1
-"""The heartbeat timeouts that a leader may skip for a member, for example because it has just sent it entries."""
+"""How many heartbeats a leader may skip for a member, for example because it has just sent that member entries."""
 
 SILENT_CALLS = 2
-"""The heartbeats that a leader which makes calls may send to each other member before it is a member's turn."""
+"""With remote calls, a leader may go without contacting a member for this many heartbeat timeouts per follower."""
 
 QUORUM_CHECK_TIMEOUTS = 2
 """A quorum check may need two election timeouts, because the first one only forgets who has answered."""
@@ -75,7 +75,10 @@ def wait_after_a_vote(turn: Turn) -> Iterator[Due]:
 
 
 def is_call_overdue(link: MemberLink, turn: Turn) -> bool:
-    """A library that makes calls may wait for its last one to end, and may have a heartbeat timer for each member."""
+    """Return whether a heartbeat to a member is overdue, for a library that uses remote calls.
+
+    Such a library may wait for its previous call to end, and may keep a separate heartbeat timer for each member.
+    """
     if link.is_waiting:
         return False
     if clock := turn.history.clock:

@@ -1,8 +1,9 @@
-"""A *turn* is one input of a server with everything that follows from it there. Duties are rules about turns.
+"""A *turn* is one input to a server, together with all its effects on that server. Duties are rules about turns.
 
 With pending writes, a turn lasts until the disk has caught up, because a server may hold back its messages until then.
-A turn is *clear* if its effects are known to belong to its input. Few duties fall due in any other turn: when a
-second input arrives before the disk has caught up, when the server crashes, or when the input may have been dropped.
+A turn is *clear* if its effects are known to result from its input. A turn is not clear if a second input arrives
+before the disk has caught up, if the server crashes, or if the input may have been dropped. Few duties fall due in such
+a turn.
 """
 
 from collections.abc import Sequence
@@ -26,17 +27,17 @@ Input = EventKind | type[msg.Message]
 
 @dataclass
 class ObservedTurn:
-    """An input, and its effects.
+    """One input to a server, and the effects of that input.
 
     Attributes:
-        at: When the turn began. The tick of a turn is counted already.
+        at: When the turn began. If the input is a tick, the time includes that tick.
         received: The delivered message.
         is_repeated: Whether that message has been delivered before.
         has_arrived: Whether the input has certainly reached a running library, even if the turn is not clear.
         refused: The clients' requests that the server has refused in this turn.
-        replicates_to: The servers to which it sends entries, a snapshot or a heartbeat.
-        begins_campaign: Whether it asks for votes or pre-votes, or elects itself.
-        asks_again: Whether it sends one more request of a campaign that has begun earlier.
+        replicates_to: The servers to which the server sends entries, a snapshot or a heartbeat.
+        begins_campaign: Whether the server asks for votes or pre-votes, or elects itself.
+        asks_again: Whether the server sends another vote request for a campaign that began earlier.
         is_heartbeat: Whether a leader's heartbeat timer expires.
     """
 
@@ -81,7 +82,7 @@ class ObservedTurn:
         self.is_heartbeat = self.input == "heartbeat" or (self.input == "tick" and bool(self.replicates_to))
 
     def _continues_campaign(self, step: msg.TraceStep) -> bool:
-        """Return whether a library that makes calls only repeats one vote request, or goes on to the next voter."""
+        """Return whether a library that uses remote calls merely repeats a vote request, or asks the next voter."""
         history, before = self.history, self.before.state
         if not history.makes_calls or (step.state.term, step.state.role) != (before.term, before.role):
             return False

@@ -1,4 +1,4 @@
-"""What the steps of a server have shown of its present state, and which members it may be using."""
+"""A server's current state as its steps have reported it, and the configurations that the server may be using."""
 
 from collections.abc import Collection, Sequence
 from functools import lru_cache
@@ -12,7 +12,7 @@ Changes = tuple[tuple[int, TraceConfiguration], ...]
 
 
 class PossibleMembers:
-    """The answers about some configurations that a server may be using. Duties ask in every turn, so they are kept."""
+    """Membership facts about the configurations that a server may be using, cached because every turn needs them."""
 
     def __init__(self, configurations: tuple[TraceConfiguration, ...]) -> None:
         self.configurations = configurations
@@ -22,7 +22,7 @@ class PossibleMembers:
         self._quorums: dict[frozenset[str], int] = {}
 
     def count_quorums(self, servers: frozenset[str]) -> int:
-        """Return the number of configurations in which some servers are a quorum."""
+        """Return the number of configurations in which `servers` form a quorum."""
         if servers not in self._quorums:
             self._quorums[servers] = sum(members.is_quorum(servers) for members in self.configurations)
         return self._quorums[servers]
@@ -32,7 +32,7 @@ possible_members = lru_cache(1_000)(PossibleMembers)
 
 
 class ReportedServer(NamedTuple):
-    """A server between two turns.
+    """The reported state of a server between two turns.
 
     Libraries begin to use a configuration when it is appended, committed or applied. So a server may be using any of
     `configurations`, and a question about members has two forms: `is_...` holds in all of them, `may_be_...` in some.
@@ -70,20 +70,20 @@ class ReportedServer(NamedTuple):
 
     @property
     def is_idle(self) -> bool:
-        """Whether all its entries are committed and applied."""
+        """Whether all of the server's entries are committed and applied."""
         return self.state.last == self.state.commit == self.applied
 
     @property
     def may_campaign(self) -> bool:
-        """Whether it surely may. Many libraries do not campaign until a committed membership change is applied."""
+        """Whether the server is certainly free to campaign. Many libraries first apply committed membership changes."""
         return self.is_voter(self.name) and not self.has_change_in(self.applied, self.state.commit)
 
     def has_change_in(self, after: int, up_to: int) -> bool:
-        """Return whether a membership change is among the entries in a range of indexes."""
+        """Return whether the log contains a membership change after index `after`, up to and including `up_to`."""
         return after < min(up_to, self.changes[-1][0]) and any(after < index <= up_to for index, _ in self.changes)
 
     def is_voter(self, server: str) -> bool:
-        """Return whether a server is a voter, and not one that joint consensus is about to remove."""
+        """Return whether `server` is certainly a voter, and joint consensus is not about to remove it."""
         return server in self.possible.voters
 
     def may_be_voter(self, server: str) -> bool:
@@ -96,7 +96,7 @@ class ReportedServer(NamedTuple):
         return server in self.possible.members
 
     def is_unknown(self, server: str) -> bool:
-        """Return whether no configuration of its log names a server."""
+        """Return whether `server` appears in no configuration in this server's log."""
         return not any(is_listed(server, members) for _, members in self.changes)
 
     def is_quorum(self, servers: Collection[str]) -> bool:
@@ -106,7 +106,7 @@ class ReportedServer(NamedTuple):
         return self.possible.count_quorums(frozenset(servers)) > 0
 
     def was_removed(self, server: str) -> bool:
-        """Return whether any entry of its log removes a server, even if a later one adds it again."""
+        """Return whether any entry in this server's log removes `server`, even if a later entry adds it again."""
         return len(self.changes) > 1 and any(
             is_listed(server, old) and not is_listed(server, new) for (_, old), (_, new) in pairwise(self.changes)
         )

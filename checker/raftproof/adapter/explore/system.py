@@ -161,19 +161,6 @@ OF_THE_CLUSTER = (
     properties.LINEARIZABLE_READS,
 )
 
-OF_A_SERVER = (
-    properties.LEADER_APPEND_ONLY,
-    properties.TERMS_NEVER_GO_BACK,
-    properties.COMMIT_INDEX_NEVER_GOES_BACK,
-    properties.ONE_VOTE_PER_TERM,
-    properties.APPLIED_ENTRIES_STAY,
-    properties.ACKNOWLEDGED_ENTRIES_STAY,
-    properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
-    properties.NO_PANIC,
-    properties.REFINES_THE_SPECIFICATION,
-)
-"""The judge of each step checks these. A violation reaches the engines as a ViolationError."""
-
 SHARED_WITNESSES = ("A leader is elected", "Leaders of two terms", "A linearizable read is answered")
 
 NEEDED_EVERYWHERE = (

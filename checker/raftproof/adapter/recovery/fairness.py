@@ -32,14 +32,14 @@ NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
 
 FIRST_QUIET_ROUNDS = 3
 MAX_QUIET_ROUNDS = 24
-"""The slow timers fire after this many rounds without a change. The number doubles, so that a server that disturbs the
-leader again and again leaves it enough time in between."""
+"""The slow timers (all but a leader's heartbeat) first fire after FIRST_QUIET_ROUNDS rounds without a change. The wait
+doubles up to MAX_QUIET_ROUNDS, so that a leader can make progress even if some server keeps disturbing it."""
 
 MAX_IGNORED_MESSAGES = 6
 """A server that was once removed counts as shut down after it has ignored this many messages in a row."""
 
 BACKLOG_HOPS = 4
-"""A message that has waited for a disk may cause this many deliveries: itself, a response, and one more exchange."""
+"""A message that has waited for a disk may cause this many deliveries: its own, a response, and one more exchange."""
 
 
 class FairSchedule(ABC):
@@ -48,8 +48,8 @@ class FairSchedule(ABC):
     Attributes:
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
-        backlog: The deliveries for the messages that had waited for stalled disks.
-        slow_timer_rounds: The rounds that must pass before every timer of the library has run out by itself.
+        backlog: The number of extra deliveries for the messages that had waited for stalled disks.
+        slow_timer_rounds: The number of rounds after which every timer of the library has expired by itself.
     """
 
     needed_requests: tuple[str, ...]
@@ -74,7 +74,7 @@ class FairSchedule(ABC):
         cluster.lagging.clear()
         for server in sorted(cluster.paused):
             cluster.execute_at("resume", server)
-        for server in sorted(cluster.failed.difference(self.down)):  # it may have stopped without saying so
+        for server in sorted(cluster.failed.difference(self.down)):  # a failed server may have stopped silently
             cluster.execute_at("crash", server)
         for server in sorted(cluster.crashed.difference(self.down)):
             cluster.execute_at("restart", server)
@@ -97,7 +97,7 @@ class FairSchedule(ABC):
         return next((leader for leader in self.leaders() if is_established(self.cluster, leader, self.live)), None)
 
     def neglected_voters(self, since: int) -> list[str]:
-        """Return the live voters to which an established leader has sent nothing from the event number `since` on."""
+        """Return the live voters to which an established leader has sent nothing since event number `since`."""
         leader = self.established_leader()
         if leader is None:
             return []
@@ -123,7 +123,7 @@ class FairSchedule(ABC):
                 self._ignored_messages[executed.event.server] += 1
 
     def _deliver_backlog(self) -> None:
-        """A long stall of the disks releases thousands of old messages, which must not be taken for a flood."""
+        """Deliver the thousands of old messages that a long disk stall can release. They do not count as a flood."""
         messages = self.cluster.messages
         delivered = len(messages.delivered)
         per_pass = QUIET_DELIVERIES * max(1, len(self.live))
@@ -133,17 +133,17 @@ class FairSchedule(ABC):
 
     @abstractmethod
     def _deliver(self, message: msg.Message) -> None:
-        """Deliver a message, and note who has heard whom."""
+        """Deliver a message. A subclass may also record that the receiver has heard the sender."""
 
 
 class FiredTimers(FairSchedule):
     """Fires the timers with the requests "heartbeat", "timeout" and "check_quorum".
 
-    - Each leader has a heartbeat timeout in each round, also a leader of an old term.
-    - Without a leader, the servers have election timeouts in turns, and now and then all at once. The turns grow, since
-      a server may need several.
+    - Each leader has a heartbeat timeout in each round, even a leader of an old term.
+    - Without a leader, the servers take turns to have election timeouts, and sometimes all time out at once. The turns
+      get longer, because a server may need several timeouts in a row to win.
     - After some rounds without a change, all other timers fire. A follower's election timer does not fire while the
-      messages of a leader reset it (Figure 2), or while an established leader fails to send them.
+      messages of a leader reset it (Figure 2), or while an established leader fails to send such messages.
     """
 
     needed_requests = NEEDED_REQUESTS
@@ -155,7 +155,7 @@ class FiredTimers(FairSchedule):
         self._period = FIRST_QUIET_ROUNDS
         self._period_start = cluster.next_number
         self._heard: dict[str, set[str]] = defaultdict(set)
-        """Since the slow timers have last fired: the leaders that a server has heard, or the followers of a leader."""
+        """For each server, the leaders (or, for a leader, the followers) heard since the slow timers last fired."""
 
     def run_round(self, is_late: bool) -> bool:
         cluster = self.cluster
@@ -180,9 +180,10 @@ class FiredTimers(FairSchedule):
         return keeps_leader
 
     def _election_turns(self) -> Iterator[Sequence[str]]:
-        """Yield the servers whose election timers fire in a round.
+        """Yield, for each round without a leader, the servers whose election timers fire in that round.
 
-        Each has a turn, the best log first; then all at once; then each has two turns in a row, and so on.
+        First each server times out once, starting with the most up-to-date log, and then all time out together. Next,
+        each server times out twice in a row, and so on.
         """
         logs = self.cluster.logs
         for turns in count(1):
@@ -191,10 +192,11 @@ class FiredTimers(FairSchedule):
             yield self.live
 
     def _fire_slow_timers(self, server: str, is_late: bool) -> bool:
-        """Return False if an established leader has stepped down, which would hide whatever it has failed to do.
+        """Fire a server's slow timers. Return False if that deposed an established leader, which would hide its bugs.
 
-        For a leader's "timeout", many adapters let a whole election timeout pass without messages, which the leader
-        takes for a lost quorum. So an established leader gets it only to give up a transfer, or as a last resort.
+        To fire a leader's "timeout", many adapters let a whole election timeout pass without messages, so the leader
+        concludes that it has lost its quorum. An established leader therefore gets a "timeout" only to give up a
+        transfer, or as a last resort.
         """
         cluster = self.cluster
         state = cluster.states[server]

@@ -31,7 +31,7 @@ class UnmetGoal(NamedTuple):
 
 
 class PendingWrite(NamedTuple):
-    """The write of a recovery: the term of its leader, and the index at which it is expected."""
+    """The write that tests a recovery: the term of the leader that received it, and its expected log index."""
 
     term: int
     at: int
@@ -48,7 +48,7 @@ class RecoveryGoals:
         self._readers: list[str] | None = None
 
     def request_next(self) -> UnmetGoal | None:
-        """Return the first goal that is not reached, and send the requests of clients that it needs."""
+        """Send the client requests that the first unmet goal needs, and return that goal, or None if all are met."""
         cluster = self._cluster
         leader = next(iter(self._schedule.leaders()), None)
         if leader is None:
@@ -70,7 +70,7 @@ class RecoveryGoals:
         return self._request_reads(leader, members) if "read" in cluster.can else None
 
     def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
-        """All members must store, commit and apply a new write."""
+        """Propose a write if needed. Return an unmet goal until all members have stored, committed and applied it."""
         cluster = self._cluster
         states = cluster.states
         if self._write is None or self._write.term != states[leader].term:
@@ -85,7 +85,10 @@ class RecoveryGoals:
         return self._find_straggler(leader, members, index)
 
     def _find_straggler(self, leader: str, members: Sequence[str], index: int) -> UnmetGoal | None:
-        """Return who has yet to store, commit or apply an entry. A stuck follower is named before its leader."""
+        """Return the unmet goal of a server that has not yet stored, committed or applied the entry at `index`.
+
+        A follower that lacks the entry is reported before the leader that cannot commit the entry.
+        """
         cluster = self._cluster
         states = cluster.states
         term = states[leader].term
@@ -98,7 +101,10 @@ class RecoveryGoals:
         return next((UnmetGoal(goal, behind[0]) for goal, behind in stages if behind), None)
 
     def _request_reads(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
-        """Read at the leader and at one more member. That one may refuse; but if it asks the leader, it must answer."""
+        """Request reads at the leader and at one other member, and return an unmet goal if a read is not answered.
+
+        The other member may refuse the read, but once it has asked the leader, it must answer.
+        """
         cluster = self._cluster
         if self._readers is None:
             self._readers = [leader, *[server for server in members if server != leader][-1:]]
@@ -122,17 +128,18 @@ class RecoveryGoals:
 
 
 def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
-    """Return the fields of a last request to a recovered leader, which makes a duty fall due that the goals do not.
+    """Return the fields of a final request to a recovered leader, to test a duty that the goals do not exercise.
 
-    This is a harmless change if the run has requested others, which may have left the leader blocked. Otherwise it is
-    a transfer, if the followers ignore candidates and so might ignore the successor.
+    If the run has requested membership changes, which may have left the leader blocked, the request is a harmless
+    change. Otherwise it is a leadership transfer, provided that followers ignore candidates while they hear a leader,
+    and so might also ignore the successor. Returns None if neither request is suitable.
     """
     cluster = schedule.cluster
     configuration = cluster.configurations(cluster.logs[leader])[-1]
     live, members = set(schedule.live), members_of(configuration)
     changes = [event for event in cluster.events if event.do in ("change", "change_voters")]
     invited = {server for event in changes if event.to != "removed" for server in (event.member, *event.add) if server}
-    if changes and cluster.supports("change") and live >= members | invited:  # it may wait for an absent server
+    if changes and cluster.supports("change") and live >= members | invited:  # a leader may await an absent server
         newcomers = live - members - once_removed_servers(cluster)
         if len(configuration.voters) > 2 or configuration.learners:
             return {"do": "change", "member": max(configuration.learners or members - {leader}), "to": "removed"}

@@ -1,4 +1,4 @@
-"""Relate the neglected duties of a run to its recovery: as the cause of a standstill, or of a needless election."""
+"""Find the neglected duty that caused a liveness violation or a needless election during a recovery."""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -38,16 +38,17 @@ NEEDED_DUTIES: Mapping[Goal, Sequence[Duty]] = {
 """For each goal, the duties whose neglect can keep a cluster from reaching it, the most specific first."""
 
 GOALS_OF_A_LEADER: Mapping[Duty, Goal] = {timers.send_heartbeats: "stability", requests.accept_a_change: "change"}
-"""The duties that an idle leader may neglect in every term, but not only until it has been elected again.
+"""The duties that an idle leader may always neglect. Neglect is a violation only if re-electing the leader ends it.
 
 For example, a library with an external failure detector needs no heartbeats.
 """
 
 
 def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], start: int) -> Neglect | None:
-    """Return the neglect that explains why a recovery from the position `start` has missed a goal.
+    """Return the neglected duty that explains why the recovery that began at position `start` missed a goal, or None.
 
-    It must concern the server that has missed the goal, and happen in the recovery or be the last thing before it.
+    The neglect must involve only live servers, including the server that missed the goal. It must also occur during the
+    recovery, or in the last event before the recovery.
     """
 
     def is_relevant(neglect: Neglect) -> bool:
@@ -61,10 +62,11 @@ def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str],
 
 
 def find_disturbance(cluster: AdapterCluster, start: int) -> tuple[UnmetGoal, int] | None:
-    """Return the first neglect that has cost a working leader its office or a follower, and the position after that.
+    """Find the first neglected duty that deposed a working leader, cost it a follower, or made its transfer fail.
 
-    The next leader would meet all goals, and so hide the bug. The faults before the position `start` may have left any
-    timer about to expire, so a neglect counts only if it rests on the events of the recovery alone.
+    Returns the unmet goal and the position after the disturbance, or None. Without this check, the next leader would
+    meet all goals and hide the bug. The faults before position `start` may have left any timer about to expire, so a
+    neglect counts only if it depends on events of the recovery alone.
     """
     executed = cluster.executed
     for neglect in cluster.duties.neglects:

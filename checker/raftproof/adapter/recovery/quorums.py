@@ -24,7 +24,7 @@ def members_of(configuration: msg.TraceConfiguration) -> frozenset[str]:
 
 
 def configurations_in_use(cluster: AdapterCluster, server: str) -> set[msg.TraceConfiguration]:
-    """Return the configurations that a server may use now or later: the last that it knows as committed, and on."""
+    """Return the configurations that a server may still use: the last that it knows is committed, and later ones."""
     state = cluster.states[server]
     used = set(cluster.configurations(cluster.logs[server], since=state.commit))
     return used | {state.configuration} if state.configuration and state.configuration.voters else used
@@ -45,7 +45,7 @@ def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
 
 
 def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:
-    """Yield each fitting set of servers that must recover without the others, the smallest first."""
+    """Yield each set of servers that satisfies `fits` and must recover without the other servers, smallest first."""
     present = sorted(set(cluster.servers) - removed_servers(cluster))
     subsets = (frozenset(servers) for size in range(len(present)) for servers in combinations(present, 1 + size))
     committed = cluster.configurations(cluster.committed_log)[-1]
@@ -53,9 +53,10 @@ def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = 
 
 
 def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
-    """Return servers that must recover, although none of them can win as a voter of its own latest configuration.
+    """Return a set of servers that must recover, although none can win as a voter of its own latest configuration.
 
-    This happens only during membership changes, and the library then needs a rule for a rare case.
+    Such a set exists only during membership changes, and the library needs a special rule to recover from this rare
+    case. Returns None if there is no such set.
     """
     latest = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
     positions = {server: last_position(log) for server, log in cluster.logs.items()}

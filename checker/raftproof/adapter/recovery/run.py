@@ -18,23 +18,25 @@ from raftproof.wording import counted, listed
 from raftspec import properties
 
 FULL_PATIENCE = 8
-"""The factor for the rounds of a recovery, before it is a standstill. Shrinking uses 1, and confirms with this."""
+"""The default *patience*, which multiplies the number of rounds that a recovery may take before it counts as stalled.
+Shrinking uses a patience of 1, and then confirms its result with the full patience."""
 
 BASE_ROUNDS = 12
 ROUNDS_PER_SERVER = 4
-"""One more round is added for each entry of the longest log: a leader may search for a conflict one by one."""
+"""A recovery gets BASE_ROUNDS, this many rounds for each server, and one round for each entry of the longest log,
+because a leader may search for a conflict one entry at a time."""
 
 MIN_UNCHANGED_ROUNDS = 4
-"""With little patience, a recovery also ends after this many rounds without a change, plus one for each server."""
+"""With a patience of 1, a recovery also ends after this many rounds without a change, plus one for each server."""
 
 MAX_MESSAGES = 1_000
-"""Multiplied by the patience. The rounds of a library that floods the network would otherwise take hours."""
+"""The message limit of a recovery, per unit of patience. Without it, a library that floods would run for hours."""
 
 INSISTING_ROUNDS = 2
-"""Multiplied by the patience: the rounds in which a request is repeated to a recovered leader that neglects it."""
+"""The number of rounds, per unit of patience, in which a request is repeated to a recovered leader that neglects it."""
 
 SETTLING_ROUNDS = READ_ROUNDS + 3
-"""The most rounds in which a recovery waits for earlier requests. The leader may first have to commit."""
+"""The maximum number of rounds that a recovery waits for earlier requests. The leader may first have to commit."""
 
 MAX_LOOP_EVENTS = 30
 
@@ -43,7 +45,7 @@ RULES = {
     "commit": properties.AVAILABILITY,
     "stability": properties.LEADER_STABILITY,
 }
-"""The property that a missed goal violates, unless it is Liveness Under Synchrony."""
+"""The property that each missed goal violates. A goal that is not listed violates Liveness Under Synchrony."""
 
 
 class Standstill(NamedTuple):
@@ -106,7 +108,7 @@ class Recovery:
         return self._schedule.is_recovery_owed() and not find_disturbance(self._cluster, self._start)
 
     def _settle(self) -> None:
-        """Let the requests that a leader has got become overdue. A new one would heal many bugs that lose one."""
+        """Run rounds until the leader's open requests are served or overdue. A new request could hide a lost one."""
         for _ in range(SETTLING_ROUNDS):
             leader = self._schedule.established_leader() if self._may_go_on() else None
             if leader is None or not self._cluster.duties.has_open_requests(leader):
@@ -135,7 +137,7 @@ class Recovery:
         return None
 
     def _test_leader(self) -> UnmetGoal | None:
-        """Let the duties of an idle leader fall due."""
+        """Test an idle leader's duties with a heartbeat and a final request, and return the goal that it misses."""
         schedule = self._schedule
         for _ in range(schedule.slow_timer_rounds):
             if self._may_go_on():
@@ -157,7 +159,7 @@ class Recovery:
         return unmet
 
     def _insist(self, leader: str, request: Mapping[str, Any]) -> UnmetGoal | None:
-        """Return a goal if the leader keeps neglecting a request, but serves it once it has been elected again."""
+        """Repeat a request, and return an unmet goal if the leader neglects the request until it is re-elected."""
         cluster, schedule = self._cluster, self._schedule
         term = cluster.states[leader].term
         self._round_starts = [len(cluster.executed)]
@@ -196,7 +198,7 @@ class Recovery:
     def _holds_back_timer(self, unmet: UnmetGoal) -> bool:
         """Return whether a goal depends on a voter that gets no heartbeats, and whose election timer is not fired.
 
-        An election might end such a stall, so it shows only that the established leader fails.
+        An election might end such a stall, so the stall shows only that the established leader fails.
         """
         cause = unmet.cause
         if cause is None or cause.duty is not timers.send_heartbeats or self._cluster.setup.options.ticks:
@@ -204,7 +206,7 @@ class Recovery:
         return cause.peer in self._schedule.neglected_voters(cause.event.number)
 
     def _standstill(self, unmet: UnmetGoal, end: int | None) -> Standstill:
-        """Record the violation. If it is a single event and nothing repeats, `end` is the position after that event."""
+        """Record and return the violation. If one event caused it and nothing repeats, `end` is the next position."""
         cluster = self._cluster
         is_held_back = end is None and self._holds_back_timer(unmet)
         rule = properties.LEADER_STABILITY if is_held_back else RULES.get(unmet.goal, properties.LIVENESS)
@@ -224,9 +226,11 @@ class Recovery:
 
 
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
-    """Return the first rounds that have only the kinds of events that still occur late in a recovery, and all of them.
+    """Return the range of events to show as the loop of a stalled recovery.
 
-    Terms and counters may grow, so only the kinds are compared. Timers without an effect do not count.
+    The range starts once the rounds contain only kinds of events that still occur in the second half of the recovery.
+    It ends when all those kinds have occurred, or at MAX_LOOP_EVENTS. Only kinds are compared, because terms and
+    counters may keep growing. Timers without an effect are ignored.
     """
     rounds = [range(start, end) for start, end in pairwise(round_starts)]
     kinds = [{kind_of(executed[at]) for at in each if executed[at].steps} for each in rounds]

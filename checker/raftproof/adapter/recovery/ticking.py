@@ -7,12 +7,12 @@ from raftproof.oracle import steps as msg
 
 
 class RunningTimers(FairSchedule):
-    """Sends only ticks, so the library's own timers fire.
+    """A schedule that fires no timers itself, but sends ticks so that the library's own timers expire.
 
     A round lasts for a heartbeat interval or, without a leader, until the next election timeout.
 
-    This schedule cannot withhold a timer from an established leader or its followers. The duties notice a timer that
-    disturbs them.
+    This schedule cannot withhold a timeout from an established leader or its followers. Instead, the duties detect a
+    timeout that disturbs those servers.
     """
 
     needed_requests = ("tick", "propose")
@@ -27,7 +27,7 @@ class RunningTimers(FairSchedule):
 
     def end_faults(self) -> None:
         super().end_faults()
-        for server in self.down:  # or its clock would have to keep up with the others
+        for server in self.down:  # a server that stayed up would need ticks, to keep up with the other clocks
             self.cluster.execute_at("crash", server)
 
     def run_round(self, is_late: bool) -> bool:

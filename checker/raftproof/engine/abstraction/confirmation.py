@@ -31,7 +31,7 @@ MAX_COUNTEREXAMPLES = 8
 """Shrinking removes events, but keeps a walk's detours. So the shortest of several counterexamples is reported."""
 
 WALKS_PER_DISTANCE = 4
-"""After this many walks from a waypoint, a waypoint that is one step further from the goal is as promising."""
+"""After this many walks have continued a path, the path ranks as if it ended one step further from the goal."""
 
 NEW_MESSAGE_DISTANCE = 10
 """A path that only brings a new message to a known waypoint counts as this much further from the goal."""
@@ -44,14 +44,14 @@ DELIVERY_WEIGHTS = (1, 10, 100)
 
 
 class Waypoint(NamedTuple):
-    """An abstract state without the prediction about its voting, which a real state does not have."""
+    """A round and the name of an abstract state, without the voting case, which a real state does not determine."""
 
     round: int
     name: StateName
 
 
 class WaypointGraph:
-    """The transitions of the abstract search."""
+    """The transitions between waypoints that the abstract search has found."""
 
     def __init__(self) -> None:
         self.predecessors: defaultdict[Waypoint, set[Waypoint]] = defaultdict(set)
@@ -82,9 +82,10 @@ class WalkedPath(NamedTuple):
 
 
 class WalkArchive:
-    """The paths from which new walks start: the latest to each waypoint, and the first with each message there.
+    """The paths from which new walks start.
 
-    An abstract state has the messages of all paths that lead to it. An alarm may need a rare one of these messages.
+    For each waypoint, the archive keeps the latest path, and every path that brought a new message there. An abstract
+    state contains the messages of all paths that lead to it, and an alarm may depend on a rare message.
     """
 
     def __init__(self, distances: dict[Waypoint, int]) -> None:
@@ -122,7 +123,7 @@ class WalkArchive:
 
 
 class GuidedSearch:
-    """Walks through `system`, which is the explored system or has a stricter constraint."""
+    """Makes random walks towards a finding. `system` is the explored system, or a copy with a stricter constraint."""
 
     def __init__(self, system: System, properties: Sequence[Property], steps: StepTable, naming: Naming) -> None:
         self._semantics = Semantics(system, 10 * MAX_CACHED)
@@ -221,7 +222,10 @@ class GuidedSearch:
         return sorted(weights, key=lambda event: self._random.expovariate(weights[event]))
 
     def _extend(self, path: WalkedPath, event: Event) -> WalkedPath | None:
-        """Take an event and show it to the properties. Return None if it is impossible or changes nothing."""
+        """Return the path extended by an event, or None if the event is impossible, raises or changes nothing.
+
+        The properties are evaluated on the step and on the new state.
+        """
         self._tried += 1
         self._steps.tick()
         pid, input, _ = event

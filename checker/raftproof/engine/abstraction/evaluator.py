@@ -15,10 +15,11 @@ Numbers = tuple[int, ...]
 
 
 class AbstractEvaluator:
-    """One `always` or `sometimes` property.
+    """Evaluates one `always` or `sometimes` property on abstract states.
 
-    The number of vectors is the product of the sizes of the sets. So each set is first reduced to the distinct views of
-    its nodes, and results are cached for the reduced sets.
+    An abstract state has as many vectors as the product of the sizes of its node sets. To evaluate fewer, each set is
+    first reduced to its distinct *views*, the parts of a state that the property reads (`Property.view`). Results are
+    cached for the reduced sets.
     """
 
     def __init__(self, checked: Property, steps: StepTable) -> None:
@@ -64,17 +65,17 @@ class AbstractEvaluator:
         return self._views.number(viewed)
 
     def _compute_reduced(self, nodes: NodeSet, permutation: int) -> int:
-        """Return the number of the set of views that the permuted nodes have."""
+        """Permute a set of nodes, reduce it to the set of their views, and return the number of that set."""
         images = [self._steps.nodes.permuted(node, permutation) for node in nodes] if permutation else nodes
         return self._view_sets.number(tuple(sorted(set(map(self.view_of, images)))))
 
     def _compute_finds_among(self, reduced: Numbers) -> bool:
-        """Try each process, or each pair."""
+        """Return whether any single process, or any ordered pair of processes, yields a violation or a witness."""
         arity = 1 if self.property.over == "process" else 2
         return any(map(self._finds_in, permutations(reduced, arity)))
 
     def _compute_finds_in(self, reduced: Numbers, ghost: int | None = None) -> bool:
-        """Try each choice of one view from each set."""
+        """Return whether any choice of one view from each set yields a violation or a witness."""
         choices = [self._view_sets.values[views] for views in reduced]
         if ghost is not None:
             choices.append((ghost,))

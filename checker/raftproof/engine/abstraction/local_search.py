@@ -16,7 +16,7 @@ from raftproof.engine.abstraction.voting import Stance, permits_vote
 NodeSet = frozenset[int]
 
 MAX_SET_SIZE = 200_000
-"""The search gives up at a larger set: a model with finitely many reachable states may have endless others."""
+"""The search gives up at a larger set of nodes or messages: even a finite model may have endless unreachable states."""
 
 
 class LocalPosition(NamedTuple):
@@ -28,7 +28,7 @@ class LocalPosition(NamedTuple):
 
 
 class Exit(NamedTuple):
-    """All steps of a process that lead to one position: the nodes after them, and the mask of the sent messages."""
+    """The combined result of all steps of a process that lead to one position: the new nodes and the sent messages."""
 
     position: LocalPosition
     nodes: NodeSet
@@ -36,14 +36,14 @@ class Exit(NamedTuple):
 
 
 class NodeEffects:
-    """The effects of one node, as far as they are known."""
+    """The effects found so far for one node. `own` lists the effects that need no message of the current round."""
 
     __slots__ = ("causes", "delivered", "own")
 
     def __init__(self, own: list[int]) -> None:
         self.own = own
         self.delivered = 0  # the mask of the messages that the node has been given
-        self.causes: dict[int, int] = {}  # for each effect of a delivery, the mask of the messages that have it
+        self.causes: dict[int, int] = {}  # for each effect, the mask of the messages that cause it
 
 
 class LocalSearch:
@@ -79,7 +79,7 @@ class LocalSearch:
         return self.shared(one | other)
 
     def _compute_permuted(self, nodes: NodeSet, permutation: int) -> NodeSet:
-        """Return a permuted set, in which each dormant node is replaced by the example of its class."""
+        """Return the image of a set of nodes. A node of an earlier round is replaced by the example of its class."""
         examples = self._round.examples
         reduced = {examples.get(node, node) for node in nodes}
         images = (self._steps.nodes.permuted(node, permutation) for node in reduced)
@@ -88,10 +88,10 @@ class LocalSearch:
     def _compute_exits(
         self, position: LocalPosition, winner: int | None, stance: Stance, nodes: NodeSet, inbox: int
     ) -> list[Exit]:
-        """Take every input and every message of the inbox in each node; return the results by position.
+        """Execute every input and every message of the inbox in each node, and group the results by their position.
 
-        The first exit does not leave: it has the steps that keep the position. The nodes that these steps reach belong
-        to the same abstract state, so their steps are taken too.
+        The first `Exit` collects the steps that keep the position. The nodes that these steps reach belong to the same
+        abstract state, so their steps are executed too.
         """
         _require_small(inbox.bit_count())
         effects = self._steps.effects.values
@@ -139,7 +139,7 @@ class LocalSearch:
         return possible
 
     def _target(self, position: LocalPosition, winner: int | None, stance: Stance, effect: int) -> LocalPosition | None:
-        """Return the position after an effect; None if it is forbidden, or belongs to another case of the voting."""
+        """Return the position after an effect, or None if the constraint or the voting case excludes the effect."""
         steps = self._steps
         node, _, label = steps.effects.values[effect]
         if node is None:

@@ -13,11 +13,11 @@ from raftproof.model.system import require_hashable
 
 
 class StateName(NamedTuple):
-    """The facts on which all states of an abstract state agree."""
+    """Identifies an abstract state within a round, by the facts on which all its concrete states agree."""
 
     case: VotingCase
     has_winner: bool
-    """Whether the predicted winner has won."""
+    """Whether the winner that `case` predicts has already won this round."""
 
     ghost: int
     keys: tuple[int, ...]
@@ -43,13 +43,14 @@ class Naming:
         self.without_case = cache(self._compute_without_case)
 
     def _compute_key_after(self, before: int | None, node: int) -> int:
-        """Return the key of a process that enters a node. At the start, there is no key `before`."""
+        """Return a process's abstraction key after it enters a node. `before` is its previous key, or None."""
         _, state = self._steps.nodes.values[node]
         key = self._abstraction_key(None if before is None else self._keys.values[before], state)
         require_hashable(key, "abstraction_key")
         return self._keys.number(key)
 
     def _compute_without_case(self, ghost: int, keys: tuple[int, ...]) -> tuple[StateName, int]:
+        """Return the canonical name that predicts nothing about the voting, and the permutation that leads to it."""
         return self.canonical(StateName(self._no_prediction, False, ghost, keys))
 
     def canonical(self, name: StateName) -> tuple[StateName, int]:
@@ -74,7 +75,7 @@ class Naming:
         return tuple([self._permuted_key(keys[pid], permutation) for pid in old_pids])
 
     def _sorting_permutation(self, case: VotingCase, keys: tuple[int, ...]) -> int:
-        """If neither the ghost nor the keys contain pids, sorting the processes is enough."""
+        """Return the permutation that sorts the processes. It is canonical if no ghost or key contains a pid."""
         winner, stances = case
         names = list(range(len(keys)))
         for pids in self._interchangeable:

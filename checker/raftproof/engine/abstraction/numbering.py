@@ -52,7 +52,7 @@ class PermutationGroup:
 
 
 class Numbering(Generic[T]):
-    """Numbers one kind of value. `permute` returns the image of a numbered value."""
+    """Assigns numbers to one kind of value, and caches their images. `permute` applies a permutation to a value."""
 
     def __init__(
         self, group: PermutationGroup, permute: Callable[[T, Permutation], T], interner: Interner[T] | None = None
@@ -81,7 +81,7 @@ class Numbering(Generic[T]):
         return self._origins[number]
 
     def orbit(self, number: int) -> list[int]:
-        """Return all images of a value."""
+        """Return the orbit of a value: its images under all permutations."""
         representative, _ = self.origin(number)
         return self._orbits[representative]
 

@@ -4,8 +4,9 @@ A step belongs to the round in which it ends. Earlier rounds leave two things be
 
 - *Stale* messages. Every node in this round receives all messages from the earlier abstract states that lead to the
   node's abstract state.
-- *Dormant* nodes, which have not entered this round. Dormant nodes with the same key and the same views form a class,
-  which is stored as one example. The example can do whatever any node of its class can do.
+- *Dormant* nodes, which have not entered this round. Dormant nodes that have the same key and look the same to every
+  property form a *class*. Abstract states store only one node of each class, its *example*, which can do whatever any
+  node of the class can do.
 """
 
 from collections import defaultdict
@@ -17,7 +18,7 @@ from raftproof.engine.abstraction.steps import IMPOSSIBLE, NO_EFFECT, AlarmError
 
 
 class RoundSteps:
-    """The steps that end in round `number`. `signature` returns the facts about a node that must not be forgotten."""
+    """The steps that end in round `number`. Dormant nodes are merged only if they have the same `signature`."""
 
     def __init__(
         self, steps: StepTable, number: int, earlier: "RoundSteps | None", signature: Callable[[int], Hashable]
@@ -25,16 +26,17 @@ class RoundSteps:
         self.steps = steps
         self.number = number
         self.sent = 0
-        """All messages of this round. The search adds them."""
+        """The mask of all messages that were sent in this round. `RoundStates.expand` adds to it."""
         self.ghost_updates: dict[tuple[int, int], int | None] = {}
-        """The constraint's answer for each ghost and label that have met in this round."""
+        """The next ghost for each (ghost, label) pair that has occurred in this round; None if it is forbidden."""
         self.departures: defaultdict[int, defaultdict[int, set[int]]] = (
             earlier.departures if earlier else defaultdict(lambda: defaultdict(set))
         )
-        """By later round and by node, the effects that enter that round without any of its messages."""
+        """For each later round and each node, the effects that enter that round without a message sent in it."""
 
         self._arrivals: dict[int, set[int]] = self.departures.pop(number, {})
-        # Each node gets these at once. The other stale messages usually have the same effects: see `deliver_stale`.
+        # Every node receives one stale message of each type at once. `deliver_stale` delivers the others later,
+        # because they rarely have a new effect.
         self._stale_samples: int = self._one_of_each_type(earlier._stale_samples | earlier.sent) if earlier else 0
         self._stale_delivered: defaultdict[int, int] = defaultdict(int)  # by representative
         self._earlier_labels: set[int] = set()
@@ -63,7 +65,7 @@ class RoundSteps:
         )
 
     def classify_dormant_nodes(self) -> None:
-        """Group all nodes explored so far by signature. Split the groups until permutations map classes to classes."""
+        """Group all explored nodes by signature, and split the groups until permutations map classes to classes."""
         nodes = self.steps.nodes
         dormant = [node for representative in self.steps.inputs for node in nodes.orbit(representative)]
         examples = _first_with_same({node: self._signature(node) for node in dormant})
@@ -75,7 +77,7 @@ class RoundSteps:
             self._classes[example].append(node)
 
     def nodes_like(self, node: int) -> list[int]:
-        """Return the nodes that a node of an abstract state stands for."""
+        """Return the nodes that a stored node stands for: its whole class if it is an example, or else only itself."""
         return self._classes.get(node) or [node]
 
     # Effects
@@ -103,9 +105,10 @@ class RoundSteps:
         return self.steps.with_all_images(mask_of(first.values()))
 
     def deliver_stale(self, nodes: frozenset[int], stale: int) -> bool:
-        """Give stale messages, with all their images, to the nodes of this round. Return whether an effect is new.
+        """Deliver messages of earlier rounds to those `nodes` that are in this round; return whether an effect is new.
 
-        A new effect becomes one of the node's own effects, so the abstract states must then be expanded again.
+        `stale` must include all permuted images of its messages. A new effect is added to the node's `own_effects`, so
+        the abstract states must then be expanded again.
         """
         steps = self.steps
         has_new_effect = False
@@ -124,7 +127,7 @@ class RoundSteps:
         return sorted({self.steps.nodes.origin(node)[0] for node in nodes if node not in self.examples})
 
     def delivery_effects(self, node: int, event: int) -> list[int]:
-        """Return the possible effects of a message of this round."""
+        """Return the effects of delivering a message of this round. A dormant node has the effects of its class."""
         steps = self.steps
         if node not in self.examples:
             effect = steps.delivery_effect(node, event)
@@ -134,6 +137,7 @@ class RoundSteps:
         return [steps.permuted_effect(effect, permutation) for effect in effects]
 
     def _compute_waking_effects(self, example: int, event: int) -> list[int]:
+        """Return the effects with which a message brings any dormant node of a class into this round."""
         effects = set()
         for node in self._classes[example]:
             effect = self.steps.delivery_effect(node, event, "newer")
@@ -147,7 +151,7 @@ class RoundSteps:
         return sorted(effects)
 
     def _belongs_here(self, node: int, effect: int) -> bool:
-        """Return whether this round must take an effect. An effect that enters a later round is saved for then."""
+        """Return whether an effect must be explored in this round. If it enters a later round, save it for then."""
         after = self._round_of(effect)
         if after is None or after <= self.number:
             return effect not in (NO_EFFECT, IMPOSSIBLE)
@@ -155,7 +159,7 @@ class RoundSteps:
         return False
 
     def _add_departure(self, departures: defaultdict[int, set[int]], node: int, effect: int) -> None:
-        """Add all images too, because the next round may give the processes other names."""
+        """Save an effect for a later round, with all its images, because that round may rename the processes."""
         steps = self.steps
         queue = [(node, effect)]
         for node, effect in queue:  # it grows during the loop
@@ -175,7 +179,10 @@ class RoundSteps:
     # Side conditions
 
     def _require_ignored(self, node: int, effect: int) -> None:
-        """Sorting would put this delivery before the step that sends its message, so it must not do anything."""
+        """Raise AlarmError if a message of this round affects a process that stays in an earlier round.
+
+        Sorting by round would put this delivery before the step that sends the message, so it must do nothing.
+        """
         after, sent, label = self.steps.effects.values[effect]
         if label is not None:
             self.steps.allow(effect)
@@ -184,9 +191,10 @@ class RoundSteps:
             raise AlarmError(f"a message of round {self.number} may affect a process that stays in an earlier round")
 
     def verify_ghosts(self, ghosts: Collection[int]) -> None:
-        """Raise AlarmError unless steps of earlier rounds can be moved before the steps of this round.
+        """Raise AlarmError unless the constraint lets steps of earlier rounds move before the steps of this round.
 
-        `ghosts` are those of this round's abstract states.
+        The sorted order must be allowed, and must lead to the same ghost. `ghosts` lists the ghosts of this round's
+        abstract states.
         """
         next_ghost = self.steps.next_ghost
         for label in sorted(self._ignored_labels):

@@ -26,11 +26,11 @@ TICKS_PER_BUDGET_CHECK = 256
 WALKED_EVENTS_PER_STEP = 100
 MIN_WALKED_EVENTS = 30_000
 MAX_WALKED_EVENTS = 3_000_000
-"""The effort to confirm one finding grows with the search, because a small system is cheap to explore exactly."""
+"""The walks that confirm a finding may try more events after a larger search: small systems have a cheap fallback."""
 
 
 def whole_state(_: Value, state: Value) -> Value:
-    """The key of a system that has none. It merges only the states that differ in nothing but their messages."""
+    """Use the whole state as the abstraction key, so that only states that differ just in their messages are merged."""
     return state
 
 
@@ -59,13 +59,13 @@ class AbstractionSearch:
         self._system = system
         self._confirming_systems = options.confirming_systems or (system,)
         self._ticks = 0
-        self._abstract_monitor = Monitor(properties)  # its witnesses may be unreachable, unlike those of `monitor`
+        self._abstract_monitor = Monitor(properties)  # may record unreachable witnesses, unlike `self.monitor`
         self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
         self._naming = Naming(self._steps, system.abstraction_key or whole_state)
         self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
         self._rounds: list[RoundStates] = []
         self._graph = WaypointGraph()
-        self._waypoint: Waypoint | None = None  # of the abstract state that is being expanded
+        self._waypoint: Waypoint | None = None  # locates the abstract state that is being expanded
         self._witness_waypoints: dict[str, Waypoint] = {}
 
     def run(self) -> None:
@@ -90,7 +90,7 @@ class AbstractionSearch:
                 verify_symmetry(self._steps, self.monitor.steps_tell_names_apart)
             self._confirm_witnesses()
         except AlarmError as alarm:
-            self.inconclusive_reason = str(alarm)  # first, because the walks may end at a limit or an exception
+            self.inconclusive_reason = str(alarm)  # set first, because the walks may raise or reach a limit
             self._confirm_violation()
             if self.counterexample:
                 self.inconclusive_reason = None
@@ -132,19 +132,24 @@ class AbstractionSearch:
         self._split_into_cases(boundary)
 
     def _split_into_cases(self, boundary: dict[StateName, AbstractState]) -> None:
+        """Start the current round with one copy of each given abstract state for each voting case."""
         for name, state in boundary.items():
             for case in voting_cases(len(self._system.processes), self._steps.clock.voting):
                 self._tick()
                 self._rounds[-1].merge(name._replace(case=case), state)
 
     def _signature(self, node: int) -> Hashable:
-        """Return the facts about a dormant node that later rounds need. Properties of one process have seen it."""
+        """Return the facts that later rounds need about a dormant node, whose process is still in an earlier round.
+
+        Nodes with equal signatures may be merged. Properties of a single process are omitted, because they were already
+        evaluated on the node in its own round.
+        """
         pid, state = self._steps.nodes.values[node]
         views = [evaluator.view_of(node) for evaluator in self._evaluators if evaluator.property.over != "process"]
         return pid, self._naming.key_after(None, node), self._steps.clock.remembered(state), *views
 
     def _explore_round(self) -> list[int]:
-        """Expand the states of the last round until none grows; return their ghosts."""
+        """Expand the abstract states of the current round until none grows, and return their ghosts."""
         current = self._rounds[-1]
         while current.grown:
             if self.depth == self.limits.max_depth:
@@ -179,6 +184,7 @@ class AbstractionSearch:
             self._evaluate(target, state)
 
     def _evaluate(self, name: StateName, state: AbstractState) -> None:
+        """Evaluate the state properties on an abstract state: record witnesses, and raise AlarmError at a violation."""
         self._waypoint = waypoint = self._waypoint_of(name)
         for evaluator in [evaluator for evaluator in self._evaluators if evaluator.finds(state.nodes, name.ghost)]:
             if evaluator.property.kind is PropertyKind.ALWAYS:
@@ -188,7 +194,7 @@ class AbstractionSearch:
         self._locate_witnesses(waypoint)
 
     def _deliver_stale(self, current: RoundStates) -> None:
-        """Deliver the stale messages of all states. If that has any new effect, all states are expanded again."""
+        """Deliver the messages of earlier rounds. If any has a new effect, queue all abstract states for expansion."""
         deliver = cache(current.round.deliver_stale)
         has_new_effect = False
         for name, state in current.states.items():
@@ -203,6 +209,7 @@ class AbstractionSearch:
             current.grown = dict.fromkeys(current.states)
 
     def _locate_witnesses(self, waypoint: Waypoint) -> None:
+        """Record `waypoint` as the location of each new witness, so that the confirming walks know where to go."""
         if len(self._witness_waypoints) < len(self._abstract_monitor.witness_depth):
             self._witness_waypoints = (
                 dict.fromkeys(self._abstract_monitor.witness_depth, waypoint) | self._witness_waypoints
@@ -225,7 +232,10 @@ class AbstractionSearch:
                 return
 
     def _confirm_witnesses(self) -> None:
-        """Find a real behaviour for each witness in the abstract states. Other witnesses are certainly unreachable."""
+        """Find a real behaviour for each `sometimes` property that an abstract state satisfies, or else give up.
+
+        The other `sometimes` properties are certainly unreachable, because the abstract states cover all real states.
+        """
         confirmed = self.monitor.witness_depth
         names = [name for name in self._abstract_monitor.witness_depth if name not in confirmed]
         wanted = [checked for checked in self.monitor.properties if checked.name in names]
@@ -297,4 +307,4 @@ class AbstractionSearch:
         return self._steps.answers([update for current in self._rounds for update in current.round.ghost_updates])
 
     def verify_symmetry(self) -> None:
-        """`run` has done this, because a permuted step may raise an alarm or be a witness."""
+        """Do nothing: `run` has verified the symmetry, because a permuted step may raise an alarm or be a witness."""

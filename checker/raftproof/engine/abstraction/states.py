@@ -17,7 +17,7 @@ MAX_EXCHANGES = 2_000
 
 
 class AbstractState(NamedTuple):
-    """The contents of an abstract state. They only grow."""
+    """The nodes and messages of an abstract state. The search adds to them, but never removes any."""
 
     nodes: tuple[NodeSet, ...]
     """For each process, the set of its nodes."""
@@ -26,7 +26,7 @@ class AbstractState(NamedTuple):
     """The mask of the messages that were sent in this round."""
 
     stale: int = 0
-    """The messages of earlier rounds. It includes all their images, so permutations do not change it."""
+    """The mask of the messages of earlier rounds, with all their permuted images, so permutations do not change it."""
 
 
 class RoundStates:
@@ -51,7 +51,7 @@ class RoundStates:
         self._canonical.cache_clear()
 
     def merge(self, name: StateName, state: AbstractState) -> bool:
-        """Add nodes and messages to the canonical image of an abstract state; return whether that state has grown."""
+        """Merge `state` into the abstract state with the canonical form of `name`; return whether the latter grew."""
         name, permutation = self._canonical(name)
         if permutation != IDENTITY:
             state = self._permuted(state, permutation)
@@ -65,7 +65,10 @@ class RoundStates:
         return True
 
     def boundary_after(self, earlier: "RoundStates") -> dict[StateName, AbstractState]:
-        """Return the states of the round before as this round sees them: with dormant nodes, and stale messages."""
+        """Return the abstract states from which this round starts.
+
+        They are the abstract states of the previous round without their voting cases, and all their messages are stale.
+        """
         boundary: dict[StateName, AbstractState] = {}
         with_all_images = cache(self._steps.with_all_images)
         for name, state in earlier.states.items():
@@ -106,7 +109,7 @@ class RoundStates:
                 yield target, AbstractState(tuple(nodes_after), network | sent, stale)
 
     def _close(self, name: StateName) -> list[list[Exit]]:
-        """Grow an abstract state by the steps that stay in it; return the exits of each process.
+        """Add the results of all steps that stay within an abstract state, and return the exits of each process.
 
         The messages of one process let others take more steps, so this repeats until the network stops growing.
         """
@@ -130,10 +133,10 @@ class RoundStates:
                 return exits
 
     def _inbox(self, name: StateName, pid: int, network: int) -> int:
-        """Return the messages to a process. More messages are always sound.
+        """Return the mask of the messages to deliver to a process. Extra messages are sound: they only add behaviours.
 
-        A winner has by far the most nodes. So winners with the same key share all messages that are no evidence, which
-        makes their inboxes equal, and lets them share cached results.
+        The winner of a round has by far the most nodes. Winners with the same key therefore pool all messages for which
+        `Voting.is_evidence` is false. This makes more inboxes equal, so that cached results can be reused.
         """
         inbox = network & self._steps.addressed_to[pid]
         if name.has_winner and pid == name.case.winner:

@@ -1,7 +1,8 @@
 """Executes the steps of single processes, checks them, and stores their effects as numbers.
 
-With symmetry, only the representative of each orbit of nodes is executed, and the other nodes get its permuted effects.
-`symmetry_check` verifies afterwards that this shortcut was valid.
+Nodes that differ only by a permutation of the processes form an *orbit*. Steps are executed in only one node of each
+orbit, the *representative*, and their effects are permuted for the other nodes. `symmetry_check` verifies afterwards
+that this shortcut was valid.
 """
 
 from collections import defaultdict
@@ -24,13 +25,13 @@ ONE_ROUND = Clock(round_of=lambda _: 0)
 """The clock of a system that declares none."""
 
 MAX_CHAIN_LENGTH = 100
-"""The limit for the rounds of a search, and for consecutive steps within one abstract state."""
+"""A search with a clock gives up after this many rounds, or this many consecutive steps within one abstract state."""
 
 NO_EFFECT = 0
-"""The number of the effect of an ignored message."""
+"""The effect number for a step that changes nothing, such as the delivery of an ignored message."""
 
 IMPOSSIBLE = 1
-"""The number of the effect of a disabled input or a deferred message."""
+"""The effect number for a disabled input or a deferred message."""
 
 MessageAge = Literal["stale", "current", "newer"]
 """How the round in which a message was sent compares with the round of its receiver."""
@@ -44,7 +45,7 @@ class StepEffect(NamedTuple):
     """The result of a step. Many steps share one effect."""
 
     node: int | None
-    """The node after the step. It is None if the step only sends, so that such steps of different nodes are equal."""
+    """The node after the step. None if the node is unchanged and there is no label, so nodes can share the effect."""
 
     sent: int
     """The deliveries of the sent messages, as a mask of events."""
@@ -54,14 +55,17 @@ class StepEffect(NamedTuple):
 
 
 class StepCall(NamedTuple):
-    """The arguments of a step. They are also its label if the step raises, or if the constraint has no labels."""
+    """The node and the event of a step.
+
+    The pair also serves as the step's label if the step raises, or if the constraint is not a `LabelledConstraint`.
+    """
 
     node: int
     event: int
 
 
 class ClockReading(NamedTuple):
-    """The results of the clock's functions for a node."""
+    """A node's round, its vote in that round, and whether it has won the round, according to the system's `Clock`."""
 
     round: int
     vote: int | None = None
@@ -69,10 +73,10 @@ class ClockReading(NamedTuple):
 
 
 class StepTable:
-    """The known steps of a system. Methods raise AlarmError, and `tick` may raise LimitError.
+    """Executes the steps of a system on demand, checks them, and caches their effects.
 
-    The properties see a labelled step only when `allow` is called for its effect, so a step that the constraint always
-    forbids is never a violation.
+    A step with a label is checked against the properties only once `allow` is called for its effect, so a step that the
+    constraint always forbids is never a violation. Methods raise AlarmError, and `tick` may raise LimitError.
     """
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor, tick: Callable[[], None]) -> None:
@@ -100,13 +104,13 @@ class StepTable:
         self.inputs: dict[int, list[int]] = {}
         """The input events of each explored representative."""
         self.recorded: list[StepCall] = []
-        """The steps for the audits and for coverage: see `_execute_new`."""
+        """The steps that the audits repeat and that count towards coverage: see `_execute_new`."""
         self._recorded_kinds: set[tuple[int, type, MessageAge]] = set()
 
         self._examples: dict[int, StepCall] = {}  # the first step with each label
         self._allowed: set[int] = set()
         self._unchecked: defaultdict[int, list[tuple[StepCall, bool]]] = defaultdict(list)  # by effect, until allowed
-        self._preimages: defaultdict[int, list[int]] = defaultdict(list)  # of labelled effects, until they are allowed
+        self._preimages: defaultdict[int, list[int]] = defaultdict(list)  # by permuted effect, until it is allowed
         self.ghost_updates: dict[tuple[int, int], int | None] = {}
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
@@ -132,7 +136,7 @@ class StepTable:
         return [self.permuted_effect(results[event], permutation) for event in self.inputs[representative]]
 
     def delivery_effect(self, node: int, event: int, age: MessageAge = "current") -> int:
-        """Return the effect of a message."""
+        """Return the effect of delivering a message to a node."""
         representative, permutation, event = self.representative_delivery(node, event)
         results = self.results[representative]
         effect = results.get(event)
@@ -141,15 +145,19 @@ class StepTable:
         return self.permuted_effect(effect, permutation)
 
     def representative_delivery(self, node: int, event: int) -> tuple[int, int, int]:
-        """Return a node's representative, a permutation from there to the node, and the representative's event."""
+        """Translate a delivery to a node into the equivalent delivery to the representative of the node's orbit.
+
+        Return the representative, the permutation that maps it to the node, and the event that it receives.
+        """
         representative, permutations = self._frames(node)
         permutation = permutations[self.delivery(event).sender]
         return representative, permutation, self._permuted_event(event, self.group.inverses[permutation])
 
     def _compute_frames(self, node: int) -> tuple[int, list[int]]:
-        """Return a node's representative, and for each sender a permutation that leads from there to the node.
+        """Return a node's representative, and for each sender a permutation that maps the representative to the node.
 
-        If the representative does not tell some senders apart, it gets all their messages from the first of them.
+        If swapping two senders leaves the representative unchanged, the permutations attribute the messages of both to
+        the sender with the lower pid, so that only one of the two deliveries is executed.
         """
         group = self.group
         representative, permutation = self.nodes.origin(node)
@@ -166,10 +174,10 @@ class StepTable:
     # Executing and checking
 
     def _execute_new(self, call: StepCall, age: MessageAge) -> int:
-        """Execute a step of the search.
+        """Execute a step that the search meets for the first time, record it for the audits, and return its effect.
 
-        Most steps deliver a message of another round. All of them are checked, but with `Clock.audits_a_sample`, only
-        one for each node and type of message is recorded.
+        Most steps deliver a message of another round. All such steps are checked, but with `Clock.audits_a_sample`,
+        only one is recorded for each node, message type and age.
         """
         is_recorded = True
         if age != "current" and self.clock.audits_a_sample:
@@ -181,7 +189,10 @@ class StepTable:
         return self.execute(call, is_recorded)
 
     def execute(self, call: StepCall, is_recorded: bool = False) -> int:
-        """Check exactly this step, without using symmetry, and return its effect."""
+        """Execute exactly this step, without using symmetry, and return its effect.
+
+        If the constraint has not allowed the effect yet, checking the step is postponed until `allow` is called.
+        """
         self.tick()
         step = (self.semantics.step if is_recorded else self.semantics.uncached_step)(*self.arguments(call))
         if step is None:
@@ -214,7 +225,7 @@ class StepTable:
         return self.events.values[event].input  # type: ignore[return-value]
 
     def allow(self, effect: int) -> None:
-        """Note that the constraint has allowed a labelled effect, and check the steps that have it."""
+        """Record that the constraint has allowed a labelled effect, and check the postponed steps with that effect."""
         queue = [effect]
         for effect in queue:  # it grows during the loop
             if effect not in self._allowed:
@@ -224,11 +235,15 @@ class StepTable:
                     self.execute(call, is_recorded)
 
     def require_short(self, length: int) -> None:
-        """Give up at a long chain of steps or rounds. Without its clock, the system may well be finite."""
+        """Raise OverflowError if a chain of steps or rounds is too long, so that a search without the clock takes over.
+
+        The system that is explored with a clock may be infinite even if the system of that next search is finite.
+        """
         if length > MAX_CHAIN_LENGTH and self.clock is not ONE_ROUND:
             raise OverflowError(f"a counter may grow without end (more than {MAX_CHAIN_LENGTH} steps in a row)")
 
     def _check(self, call: StepCall, step: Step | Exception, effect: int, is_recorded: bool) -> None:
+        """Raise AlarmError if a step raises, violates a property, returns to an earlier round or changes a vote."""
         if isinstance(step, Exception):
             raise AlarmError(may_be_violated(RAISED))
         pid, before, input = self.arguments(call)
@@ -304,7 +319,7 @@ class StepTable:
         return None if constraint.forbids(ghost, *arguments) else ghost
 
     def answers(self, ghost_updates: list[tuple[int, int]]) -> Answers:
-        """Return the recorded calls of the model, with the constraint's calls for these pairs of ghost and label."""
+        """Return the model's recorded results for the audits, including the given (ghost, label) updates."""
         observations = []
         for ghost, label in ghost_updates:
             arguments = self.arguments(self._examples[label])
@@ -325,6 +340,7 @@ class StepTable:
         return self._messages([self._permuted_event(event, permutation) for event in bits_of(messages)])
 
     def _compute_permuted_effect(self, effect: int, permutation: int) -> int:
+        """Return the image of an effect. Once the image is allowed, the steps with the original effect are checked."""
         if permutation == IDENTITY or effect == IMPOSSIBLE:
             return effect
         node, sent, label = self.effects.values[effect]
@@ -354,7 +370,7 @@ class StepTable:
         return names[pid], image
 
     def _permute_label(self, label: Value, names: Permutation) -> Value:
-        """A model cannot permute its labels, so return the label of a permuted step that has this one."""
+        """Return the image of a label. Models cannot permute labels, so this permutes a step that has the label."""
         call = self.permuted_call(self._examples[self.labels.number(label)], self.group.number_of[names])
         pid, before, input = self.arguments(call)
         step = self.semantics.step(pid, before, input)

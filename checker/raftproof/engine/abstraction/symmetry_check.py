@@ -1,6 +1,7 @@
 """Verifies the steps that a search derived by symmetry, by executing them.
 
-The properties see these steps too, unless all of them are symmetric and `System.permute_outputs` finds no difference.
+The step properties are evaluated on these steps too, unless every step property is declared symmetric and
+`System.permute_outputs` shows that the outputs differ only by the permutation.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,10 +14,10 @@ from raftproof.model import Step
 
 
 def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
-    """Raise AsymmetryError or AlarmError unless permuted calls of the model have the permuted results.
+    """Verify that permuting the arguments of the model permutes its results. Raises AsymmetryError or AlarmError.
 
-    With `System.audit`, or if a property of steps `tells_names_apart`, this covers all permutations of all steps.
-    Otherwise only the recorded steps are repeated, under `Symmetry.step_probes`.
+    `tells_names_apart` says that a step property may depend on process names. In that case, or with `System.audit`, all
+    permutations of all steps are covered. Otherwise only the recorded steps are repeated, under `Symmetry.step_probes`.
     """
     _verify_constraint(steps)
     if steps.semantics.system.audit or tells_names_apart:
@@ -33,7 +34,10 @@ def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
 
 
 def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:
-    """Yield permutations that apply each generator to each image of a step. All others are composed of these."""
+    """Yield the permutations that apply each generator to each image of a step.
+
+    Verifying these is enough, because every permutation is a composition of generators.
+    """
     images = {call}
     queue = [IDENTITY]
     for first in queue:  # it grows during the loop
@@ -47,6 +51,7 @@ def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:
 
 
 def _verify_step(steps: StepTable, call: StepCall, permutations: Iterable[int], tells_names_apart: bool) -> None:
+    """Execute the images of a step, and raise AsymmetryError unless each has the correspondingly permuted effect."""
     processes = steps.semantics.system.processes
     pid, state, input = steps.arguments(call)
     first = steps.semantics.cached_steps.get((steps.semantics.same_process[pid], state, input))
@@ -100,6 +105,7 @@ def _verify_inputs(steps: StepTable) -> None:
 
 
 def _verify_constraint(steps: StepTable) -> None:
+    """Raise AsymmetryError unless permuting a ghost and a label also permutes the constraint's next ghost."""
     queue = list(steps.ghost_updates)
     for ghost, label in queue:  # it grows during the loop
         after = steps.ghost_updates[ghost, label]

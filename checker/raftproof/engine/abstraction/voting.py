@@ -2,7 +2,8 @@
 
 Including votes in the abstraction keys would multiply the abstract states. Without any knowledge of votes, however, a
 process could vote for two candidates. So each case predicts just enough: the first winner of the round, and either a
-quorum of processes that vote for nobody else, or enough processes that do not vote for it to leave no quorum.
+quorum that votes for nobody else, or so many processes that do not vote for this winner that it has no quorum. The
+second kind of case covers faulty rules that let a process win without a quorum.
 """
 
 import enum
@@ -16,7 +17,10 @@ from raftproof.model import Voting
 
 
 class Stance(enum.IntEnum):
-    """Which vote a case permits. A process that never votes fits every stance."""
+    """How a process may vote in a case: for the predicted winner, for another process, or for anyone.
+
+    A process that never votes fits every stance.
+    """
 
     FOR = 0
     AGAINST = 1
@@ -30,7 +34,7 @@ class VotingCase(NamedTuple):
     """The first process to win, if any process wins. None if the system declares no voting."""
 
     stances: tuple[Stance, ...]
-    """The stance of each process towards that winner."""
+    """The stance of each process towards the predicted winner."""
 
     def permuted(self, names: Permutation) -> "VotingCase":
         winner = None if self.winner is None else names[self.winner]

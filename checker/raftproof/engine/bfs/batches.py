@@ -27,7 +27,7 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 CHUNKS = 8
-"""Chunks per batch, and so the largest useful number of threads."""
+"""The number of chunks in a batch, which is also the largest useful number of threads."""
 
 MIN_PARALLEL_STATES = 256
 """With fewer states than this, waking the threads takes longer than running the kernels."""
@@ -61,11 +61,11 @@ class Threads:
 
 
 class Chunk(NamedTuple):
-    """Some states of one shard."""
+    """The states that one thread expands in one task. All belong to the same shard."""
 
     shard: int
     states: Array
-    """int64[]: their numbers in the shard."""
+    """int64[]: the number of each state within the shard."""
 
 
 def count_stuck(chunk: Chunk, output: BfsSuccessors) -> int:

@@ -10,8 +10,8 @@ order within a list is canonical, so that equal contents give equal lists. After
 An *operation* adds a message to an inbox, removes one, or permutes the names of the processes in it. Its result is
 cached in a map. So the search never reads a list: it only looks up the number of the next inbox.
 
-The *choices* of a process are its inputs, and the delivery or loss of each message that is due. They depend only on its
-node and its inbox. So they too are listed once, for each such pair.
+The *choices* of a process are its inputs, and the delivery or loss of each message that can arrive next. They depend
+only on the process's node and inbox, so they too are computed only once for each such pair.
 """
 
 from typing import NamedTuple
@@ -66,7 +66,7 @@ class InboxArrays(NamedTuple):
 
 
 LOST = -1
-"""Takes the place of a step in the choice to lose a message."""
+"""The value of CHOICE_STEP for the choice to lose a message, in which no process takes a step."""
 
 # Columns of `ChoiceArrays.items`.
 CHOICE_STEP = 0  # a step, or LOST
@@ -104,7 +104,7 @@ def operation_key(inbox, operator, operand):
 
 @kernel
 def compute_operations(inboxes, keys, first, scratch):
-    """Compute and store the operations `keys[first:]`; return the position of the first key without room, or the end.
+    """Compute and store the operations `keys[first:]`. Return the position reached, which is early if a table is full.
 
     `scratch` must be longer than every inbox.
     """
@@ -189,7 +189,7 @@ def intern_inbox(inboxes, messages, length):
 
 @kernel
 def find_inbox(inboxes, messages, length):
-    """Return the number of a list; if it is absent, the negative `~slot` for the slot where it belongs."""
+    """Return the number of a list of messages. If it is absent, return `~slot` (negative) for its free slot."""
     slots = inboxes.slots
     slot = home_slot(hash_row(messages, length), slots.size)
     while slots[slot] != EMPTY:
@@ -222,7 +222,7 @@ def rehash_inboxes(inboxes):
 
 @kernel
 def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
-    """List and store the choices of `keys[first:]`; return the position of the first key without room, or the end.
+    """List and store the choices of `keys[first:]`. Return the position reached, which is early if a table is full.
 
     A key is deferred if one of its steps or inboxes is missing.
     """
@@ -250,7 +250,7 @@ def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
 
 @kernel
 def list_choices(node, inbox, local, inboxes, lossy, choices, misses):
-    """Write the choices of a process behind those in `choices.items`; return their number, UNKNOWN after a miss."""
+    """Append the choices of a process to `choices.items`. Return their number, or UNKNOWN after a miss."""
     end = choices.counts[CHOICE_COUNT]
     known = True
     first_input = local.input_starts[node]

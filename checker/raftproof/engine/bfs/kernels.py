@@ -66,15 +66,15 @@ from raftproof.engine.tables.row_kernels import (
 )
 
 BLOCK = 32
-"""States whose table entries are prefetched together."""
+"""The number of states whose table entries are prefetched together."""
 
 SHARD_LOAD_PERCENT = 70
-"""The hash tables of a shard grow when more of their slots are taken."""
+"""The hash tables of a shard grow when more than this percentage of their slots is occupied."""
 
 # Positions in `ShardArrays.counts`.
 STATE_COUNT = 0
 NETWORK_COUNT = 1
-UNREDUCED_COUNT = 2  # the states that these stand for: each counts with all its distinct permutations
+UNREDUCED_COUNT = 2  # the number of states without symmetry reduction: each distinct permutation counts
 
 # Columns of `ShardArrays.block`.
 BLOCK_STATE = 0
@@ -87,11 +87,11 @@ class ShardArrays(NamedTuple):
     states: np.ndarray
     """int64[number] -> state, level by level. The last level is also the queue of the search."""
     state_slots: np.ndarray
-    """int64[]: a hash set of the same states; EMPTY where free. It has states, not numbers, so a probe is one read."""
+    """int64[]: a hash set of the same states, EMPTY where free. It stores them directly, so a probe is one read."""
     networks: np.ndarray
     """int32[network, pid] -> inbox. The number of a network is valid only in this shard."""
     network_slots: np.ndarray
-    """With `networks`, a row set."""
+    """The hash slots that form a row set together with `networks` (see `tables.row_kernels`)."""
     counts: np.ndarray
     """int64[STATE_COUNT, NETWORK_COUNT or UNREDUCED_COUNT]."""
     block: np.ndarray
@@ -139,7 +139,8 @@ class BfsSuccessors(NamedTuple):
     rows: np.ndarray
     """int32[successor, column]; see the columns above."""
     hashes: np.ndarray
-    """uint64[successor] -> the hash of its network; the lowest bits are its shard. With ROW_NETWORK, only these."""
+    """uint64[successor] -> the hash of its network, whose lowest bits are its shard. If ROW_NETWORK is known, only the
+    shard is stored."""
     sources: np.ndarray
     """int32[successor] -> the position of its predecessor in the chunk."""
     by_shard: np.ndarray
@@ -149,7 +150,7 @@ class BfsSuccessors(NamedTuple):
     counts: np.ndarray
     """int64[SUCCESSOR_COUNT or OVERFLOWED]."""
     misses: CacheMisses
-    """The deferred items are the numbers of states. None of their successors is in the buffer."""
+    """The deferred items are state numbers. The buffer contains no successor of a deferred state."""
     scratch: BfsScratch
 
 
@@ -168,7 +169,7 @@ class Source(NamedTuple):
 
 @kernel
 def expand_states(states, networks, shard, chunk, tables, output):
-    """Write the successors of a chunk to `output`. `chunk` has positions in `states`, which is the shard's."""
+    """Write the successors of a chunk to `output`. `chunk` contains positions in the shard's array `states`."""
     scratch = output.scratch
     processes = networks.shape[1]
     output.counts[:] = 0
@@ -196,9 +197,9 @@ def expand_states(states, networks, shard, chunk, tables, output):
 
 @inline
 def find_spans(states, networks, chunk, start, stop, tables, output):
-    """Write the spans of all processes in the block `chunk[start:stop]` to the scratch.
+    """Look up the choices of each process in the states `chunk[start:stop]`, and write them to `scratch.spans`.
 
-    Each loop prefetches the entries that the next loop reads. The last one does so for `take_step`.
+    Each loop prefetches the entries that the next loop reads. The last loop prefetches those that `take_step` reads.
     """
     choices = tables.choices
     spans = output.scratch.spans
@@ -294,7 +295,8 @@ def take_step(step, processes, tables, output, source):
 def write_successor(vector, permutation, processes, tables, output, source):
     """Write the least permutation of a successor to the output; return False after a miss.
 
-    `vector` is least already. The network is `scratch.after`, to which `permutation` is not applied yet.
+    `permutation` has already been applied to `vector`, and made it least. It must still be applied to the network,
+    which is in `scratch.after`.
     """
     scratch = output.scratch
     is_same_network = permutation == 0 and compare_rows(scratch.after, scratch.before, processes) == 0
@@ -391,7 +393,7 @@ def sort_by_shard(output):
 
 @kernel
 def write_initial(vector, network, stabiliser_size, output):
-    """Make a state the only successor in `output`, so that it can be absorbed. It must be its least permutation."""
+    """Make a state the only successor in `output`, so that it can be absorbed. It must be its own least permutation."""
     row = output.rows[0]
     processes = network.size
     copy_row(network, row)
@@ -408,9 +410,9 @@ def write_initial(vector, network, stabiliser_size, output):
 
 @kernel
 def absorb_states(shard, shard_number, output, done, permutation_count):
-    """Add the new states among a shard's successors, skipping the first `done`; return how many are done now.
+    """Store the new states among the successors that belong to a shard, skipping the first `done` successors.
 
-    It returns early if the shard has no room for another block.
+    Return how many successors are now done. That is fewer than all if the shard has no room for another block.
     """
     processes = shard.networks.shape[1]
     counts = shard.counts
@@ -423,7 +425,7 @@ def absorb_states(shard, shard_number, output, done, permutation_count):
             return start - first
         stop = min(start + BLOCK, end)
         prefetch_networks(shard, output, start, stop)
-        # Number the networks, which gives the states. Prefetch the slots of these.
+        # Number each network, pack it with its vector into a state, and prefetch that state's slot.
         for position in range(start, stop):
             number = output.by_shard[position]
             row = output.rows[number]

@@ -25,7 +25,7 @@ from raftproof.errors import ModelError
 from raftproof.model import Network
 
 BYTES_WHILE_SORTED = 24
-"""Bytes per transition while sorting: source and target, both twice, and the order."""
+"""The bytes needed per transition while sorting: two copies of its source and target, and its sort index."""
 
 
 class Predecessors(NamedTuple):
@@ -82,7 +82,7 @@ def by_state(search: BfsSearch, flags: Array) -> Array:
 
 
 def by_initial_vector(future: BfsSearch, flags: Array) -> Array:
-    """Given a flag for each state after the loss, return for each vector that of its state without messages."""
+    """Given a flag for each state of `future`, return for each vector the flag of its state with an empty network."""
     result = np.zeros(len(future.vectors), np.bool_)
     for shard, offset, initial_count in zip(future.shards, shard_offsets(future)[:-1], future.levels[1], strict=True):
         result[shard.vector_numbers()[:initial_count]] = flags[offset : offset + initial_count]

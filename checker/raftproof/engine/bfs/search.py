@@ -60,7 +60,7 @@ from raftproof.model import Property, System, Value
 ANNOUNCEMENT = "compiling bfs mode; this happens only once on each machine"
 
 SHARDS = 8
-"""A power of two: the shard of a state is the lowest bits of a hash."""
+"""The number of shards. It must be a power of two, because the lowest bits of a hash select a state's shard."""
 
 STATES_PER_CHUNK = 4096
 
@@ -70,7 +70,7 @@ class StateId(NamedTuple):
 
     shard: int
     number: int
-    """Its position in the shard. It changes once, when its level is sorted."""
+    """The state's position in the shard. The position changes once, when the state's level is sorted."""
 
 
 class BfsSearch:
@@ -94,7 +94,7 @@ class BfsSearch:
         self._evaluator = VectorEvaluator(self.tables, self.monitor)
         self._threads = Threads(options.workers)
         self._evaluated = 0  # the properties have seen the vectors below this number
-        with interpreting():  # nothing is compiled before `run` has announced it
+        with interpreting():  # compile nothing until `run` has announced the compilation
             self._inboxes = Inboxes(system.network, self.tables)
             self._choices = Choices(may_lose(system), self.tables, self._inboxes)
             self._outputs = [self._new_output(STATES_PER_CHUNK * 16) for _ in range(CHUNKS)]  # all batches reuse them
@@ -203,9 +203,9 @@ class BfsSearch:
         self.visited_all = True
 
     def after_loss(self) -> "BfsSearch":
-        """Run and return a search of all behaviours after the loss of all messages in any visited state.
+        """Run and return a second search, of everything that can happen after a visited state loses all its messages.
 
-        It shares this search's tables. Its initial states are all vectors, each with an empty network.
+        The second search shares the tables of this one. Its initial states are all vectors, each with an empty network.
         """
         search = copy(self)
         search._forget_states()
@@ -276,7 +276,7 @@ class BfsSearch:
         return self._outputs[: len(batch)]
 
     def _sort_level(self) -> None:
-        """States with the same vector read the same table entries, so sorting them helps the processor's cache."""
+        """Sort the current level by vector, so that consecutive states read table entries that are already cached."""
         starts = self.levels[self.depth]
         self._threads.map(
             lambda shard: self.shards[shard].sort(starts[shard]), range(SHARDS), self.states - sum(starts)
@@ -331,6 +331,7 @@ class BfsSearch:
         raise RuntimeError("no state has a vector: this is a bug in the checker")
 
     def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
+        """Find a deferred state in which the violating step is enabled, and report the path through that step."""
         pid, _ = self.tables.nodes.values[error.node]
         for shard, states in deferred:
             vectors = self.shards[shard].vector_numbers()[states]
@@ -344,7 +345,7 @@ class BfsSearch:
         raise RuntimeError(f"no state has the step that violates {error.name!r}: this is a bug in the checker")
 
     def _report_at(self, name: str, target: StateId, depth: int) -> None:
-        """Report the path to a state as the counterexample; for a property of steps, with one step more."""
+        """Report the path to a state as the counterexample. For a step property, the violating step is appended."""
         events, last = self.path_to(target, depth)
         longer = [[*events, successor.event] for successor in self.semantics.successors(last)]
         self._report(name, [events, *longer])
@@ -372,7 +373,10 @@ class BfsSearch:
         return GlobalState(processes, self._inboxes.contents(network), ghost)
 
     def path_to(self, target: StateId, depth: int) -> tuple[list[Event], GlobalState]:
-        """Return the events of a shortest path to a state of a depth, and its end: that state, or a permutation."""
+        """Return the events of a shortest path to `target`, which lies at `depth`, and the state that they lead to.
+
+        With symmetry, that state may be a permutation of `target`.
+        """
         backwards = [target]
         for earlier in reversed(range(depth)):
             backwards.append(self._predecessor(backwards[-1], earlier))
@@ -390,7 +394,7 @@ class BfsSearch:
         return events, current
 
     def _predecessor(self, target: StateId, depth: int) -> StateId:
-        """Find a state of a depth that leads to `target` in one step, by expanding that level again."""
+        """Return a state at `depth` that leads to `target` in one step, by expanding that level again."""
         row = np.array(self.shards[target.shard].row(target.number), np.int32)
         for batch in batches(self.levels[depth], self.levels[depth + 1]):
             for chunk, output in zip(batch, self.expand(batch), strict=True):

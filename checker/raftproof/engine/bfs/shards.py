@@ -33,7 +33,7 @@ LIST_GROWTH = 1.2
 
 
 class Shard:
-    """Owns the `ShardArrays`. `afford` gets the number of bytes before they grow; it may raise MemoryError."""
+    """Owns the `ShardArrays`. Before they grow, it calls `afford` with the extra bytes, which may raise MemoryError."""
 
     def __init__(self, processes: int, afford: Callable[[int], None]) -> None:
         self._afford = afford
@@ -66,7 +66,7 @@ class Shard:
         )
 
     def row(self, number: int) -> list[int]:
-        """Return a state as the start of a row of successors: the inbox of each process, then the vector."""
+        """Return the inbox of each process and then the vector of a state, as in a row of `BfsSuccessors.rows`."""
         state = int(self._states[number])
         return [*self._networks[state & LOW_32].tolist(), state >> 32]
 
@@ -91,7 +91,7 @@ class Shard:
         return numbers
 
     def find(self, rows: Array, index: Array) -> Array:
-        """Return the numbers of states, given as rows of successors. All must exist."""
+        """Return the number of the state in each row of successors. All these states must be in this shard."""
         found = np.empty(len(rows), np.int64)
         kernels.find_states(self.arrays(), index, rows, found)
         return found

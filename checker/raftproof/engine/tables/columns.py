@@ -18,7 +18,7 @@ Array = np.ndarray[Any, np.dtype[Any]]
 T = TypeVar("T")
 
 MAX_ARRAY_ITEMS = 2**31
-"""Limit for one array: 8 GiB of int32."""
+"""The maximum number of items in one array, which is 8 GiB of int32."""
 
 
 class Interner(Generic[T]):
@@ -84,8 +84,8 @@ class ExactInterner(Interner[T]):
 class Column:
     """A growable array of numbers, or of rows of `width` numbers.
 
-    `array[:count]` was appended. The rest of `array` is spare room, filled with `fill`. A column that serves as a
-    sparse table is not appended to: its owner calls `reserve`, and writes to `array`.
+    `array[:count]` contains the appended items, and the rest of `array` is spare room, filled with `fill`. To use a
+    column as a sparse table, call `reserve` and write to `array` directly, instead of appending.
     """
 
     def __init__(self, width: int | None = None, dtype: Any = np.int32, fill: int = 0) -> None:
@@ -111,9 +111,6 @@ class Column:
         """Make `array` at least this long."""
         if length > len(self.array):
             self.array = with_room(self.array, length, fill=self._fill)
-
-    def widen(self, width: int) -> None:
-        self.array = resized(self.array, (len(self.array), width), self._fill)
 
 
 def with_room(array: Array, *min_shape: int, fill: int = 0) -> Array:
@@ -160,7 +157,7 @@ class IntegerMap:
         self._added += 1
 
     def make_room(self, count: int) -> None:
-        """Make room for one more entry, given that there are `count`."""
+        """Make room for one more entry, given that the map contains `count` entries."""
         if is_crowded(count + 1, self.keys):
             keys = np.full(2 * self.keys.size, EMPTY, np.int64)
             values = np.zeros(2 * self.keys.size, self.values.dtype)

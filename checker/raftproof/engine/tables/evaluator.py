@@ -26,7 +26,7 @@ from raftproof.model import Property, PropertyKind, Value
 from raftproof.model.system import require_hashable
 
 BATCH_ROWS = 1 << 17
-"""Vectors that are evaluated at once; this limits the size of temporary arrays."""
+"""The number of vectors that are evaluated at once. It limits the size of temporary arrays."""
 
 
 class BrokenInvariant(NamedTuple):
@@ -121,7 +121,7 @@ class PropertyEvaluator:
         return None
 
     def _find_whole_row(self, wanted: bool, rows: Array) -> int | None:
-        """Do the same without filters: each vector is another argument, so they would only cost time."""
+        """Implement `find_row` without filters. Here every vector is a distinct argument, so they would not help."""
         states = zip(*(self.states.values(column) for column in rows.T[:-1]), strict=True)
         for position, result in enumerate(map(self.property.says, states, self.ghosts.values(rows[:, -1]))):
             if result is wanted:
@@ -133,7 +133,7 @@ class PropertyEvaluator:
         return any(self._result(self._permuted(argument, permutation)) is wanted for permutation in self._permutations)
 
     def _arguments(self, rows: Array) -> Iterator[Array]:
-        """Yield one array for each process, each ordered pair, or the cluster. It has the argument of each row."""
+        """Yield an array for each process, each ordered pair, or the cluster, with the argument from every row."""
         pids = range(rows.shape[1] - 1)
         match self.property.over:
             case "process":
@@ -176,14 +176,14 @@ class PropertyEvaluator:
 
 
 class VectorEvaluator:
-    """All properties of states: invariants, and `sometimes` properties, whose witnesses it reports to the monitor."""
+    """Evaluates all state properties: the invariants, and the `sometimes` properties, whose witnesses it records."""
 
     def __init__(self, tables: Tables, monitor: Monitor) -> None:
         self._monitor = monitor
         self._evaluators = [PropertyEvaluator(checked, tables) for checked in monitor.state_properties]
 
     def evaluate(self, rows: Array, depth: int) -> BrokenInvariant | None:
-        """Evaluate vectors that were found at a depth; stop at the first broken invariant."""
+        """Evaluate the properties on vectors that were found at `depth`. Return the first broken invariant, or None."""
         for first in range(0, len(rows), BATCH_ROWS):
             batch = rows[first : first + BATCH_ROWS]
             for evaluator in self._evaluators:

@@ -1,4 +1,4 @@
-"""The arrays that all compiled searches read, and the kernels that number vectors.
+"""The arrays that the compiled search reads, and the kernels that number vectors.
 
 The package's docstring defines node, step, ghost, label and vector.
 
@@ -8,7 +8,7 @@ vector, and the permutation that made it least. The search must apply that permu
 
 For example, let nodes 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy". In the
 vector [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
-So the move is: the vector [0, 3], by the exchange.
+So the move consists of the vector [0, 3] and the permutation that exchanges the processes.
 """
 
 from typing import NamedTuple
@@ -36,7 +36,7 @@ UNKNOWN = -1
 """Marks an entry that is not computed yet."""
 
 DISABLED = -2
-"""Takes the place of a step if the process does not take the input."""
+"""Stored instead of a step number if the input is not enabled, or if a delivery has no effect."""
 
 NO_LABEL = -1
 """The label of a step that the constraint ignores: it is always allowed, and leaves the ghost unchanged."""
@@ -62,7 +62,7 @@ STEP_COLUMNS = 6
 
 
 class LocalArrays(NamedTuple):
-    """The steps of single processes. `transitions.Tables` owns and fills these arrays; all are int32 but the keys."""
+    """The steps of single processes. `transitions.Tables` owns and fills these arrays. All but the keys are int32."""
 
     input_starts: np.ndarray
     """[node] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
@@ -111,7 +111,7 @@ class VectorArrays(NamedTuple):
     rows: np.ndarray
     """int32[vector] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
     slots: np.ndarray
-    """With `rows`, a row set."""
+    """The hash slots that form a row set together with `rows` (see `row_kernels`)."""
     stabiliser_sizes: np.ndarray
     """int32[vector] -> how many permutations leave it unchanged; at least 1, for the identity."""
     move_keys: np.ndarray
@@ -123,7 +123,7 @@ class VectorArrays(NamedTuple):
     """Three rows like those of `rows`. Only the thread that resolves misses uses them."""
 
 
-# Positions in the `counts` of a buffer of successors (`search.Successors`).
+# Positions in the `counts` of a buffer of successors (`bfs.kernels.BfsSuccessors`).
 SUCCESSOR_COUNT = 0
 OVERFLOWED = 1  # 1 if the buffer was too small; its contents are then useless
 
@@ -139,12 +139,12 @@ def permute_vector(permutation, local, row, permuted):
 
 @kernel
 def intern_vector(local, vectors, row):
-    """Return the move to the least permutation of `row`, which is added if it is new. There must be room for it."""
+    """Store the least permutation of `row` if it is new, and return the move to it. The table must have room."""
     least = vectors.scratch[LEAST_ROW]
     permuted = vectors.scratch[PERMUTED_ROW]
     copy_row(row, least)
     to_least = 0
-    ties = 1  # as many permutations give the least row as leave that row unchanged
+    ties = 1  # how many permutations give the least row; equally many leave that row unchanged
     for permutation in range(1, local.permutations.shape[0]):
         permute_vector(permutation, local, row, permuted)
         order = compare_rows(permuted, least, permuted.size)
@@ -174,9 +174,9 @@ def has_room_for_move(vectors):
 
 @kernel
 def compute_moves(keys, first, local, vectors, misses):
-    """Compute and store the moves of `keys[first:]`; return the position of the first key without room, or the end.
+    """Compute and store the moves of `keys[first:]`. Return the position reached, which is early if a table is full.
 
-    A key is deferred if its ghost or the outcome of its step is missing.
+    A key is deferred if its next ghost or the outcome of its step is missing.
     """
     row = vectors.scratch[NEXT_ROW]
     ghost_column = local.permutations.shape[1]

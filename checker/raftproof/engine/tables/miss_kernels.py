@@ -19,7 +19,7 @@ import numpy as np
 
 from raftproof.engine.jit.kernel import inline
 
-# The kinds of misses, in the order in which they are resolved. Each comment has the key, and the missing entry.
+# The kinds of misses, in the order in which they are resolved. Each comment reads "key: missing entry".
 MISS_INPUTS = 0  # node: the steps of its inputs
 MISS_DELIVERY = 1  # (node << 32) | message: the step that delivers the message
 MISS_GHOST = 2  # (ghost << 32) | label: the next ghost

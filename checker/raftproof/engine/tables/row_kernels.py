@@ -24,7 +24,7 @@ LOW_32 = 0xFFFFFFFF
 """Extracts `low` from a packed pair `(high << 32) | low`."""
 
 MAX_LOAD_PERCENT = 60
-"""A table grows when more of its slots are taken: linear probing is slow in a table that is nearly full."""
+"""A table grows when more than this percentage of its slots is occupied, because linear probing then slows down."""
 
 
 # Rows
@@ -91,7 +91,7 @@ def is_row(rows, number, row):
 
 @inline
 def find_row(rows, slots, row, row_hash):
-    """Return the number of a row; if it is absent, the negative `~slot` for the slot where it belongs."""
+    """Return the number of a row. If it is absent, return `~slot` (negative) for the free slot where it belongs."""
     slot = home_slot(row_hash, slots.size)
     while slots[slot] != EMPTY:
         if is_row(rows, slots[slot], row):
@@ -104,7 +104,7 @@ def find_row(rows, slots, row, row_hash):
 
 @inline
 def intern_row(rows, slots, count, row, row_hash):
-    """Return the number of a row in a set of `count` rows. A new one gets the number `count`; the caller counts it."""
+    """Return the number of a row in a set of `count` rows. A new row gets `count`, which the caller must increase."""
     number = find_row(rows, slots, row, row_hash)
     if number >= 0:
         return number

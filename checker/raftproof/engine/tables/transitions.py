@@ -81,7 +81,7 @@ class BrokenStepError(Exception):
 
 
 class Tables:
-    """All known facts about the single processes of a system. Owns the `LocalArrays`."""
+    """The numbered nodes, messages, steps and ghosts of a system that are known so far. Owns the `LocalArrays`."""
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor) -> None:
         self.semantics = semantics
@@ -228,7 +228,7 @@ class Tables:
         return self._execute(self.befores.array[step], self._inputs[step], permutation)
 
     def _execute(self, node: int, input: Value, permutation: int) -> ExecutedStep:
-        """Execute a permuted step. Its `step` is None if the input is disabled, or the exception if it raises."""
+        """Execute a permuted step. The result's `step` is None if the input is disabled, or any exception raised."""
         pid, before = self.nodes.values[self.permuted_nodes.array[node, permutation]]
         if permutation != 0:
             permute = self._permute_input[self.semantics.same_process[pid]]
@@ -259,10 +259,10 @@ class Tables:
             self.resolvers[kind](keys)
 
     def compute_entries(self, keys: Array, compute: Callable[[Array, int, CacheMisses], int]) -> None:
-        """Fill another table by a kernel that may have misses of its own.
+        """Compute the entries of another table for `keys`, using a kernel that may have cache misses of its own.
 
-        `compute(keys, first, misses)` makes room, and computes the entries from `keys[first]` on while the room lasts.
-        It returns the position at which it stopped.
+        `compute(keys, first, misses)` must make room in the table, compute entries from `keys[first]` on until the
+        table is full, and return the position at which it stopped.
         """
         while len(keys):
             misses = new_misses(max_misses=4 * len(keys), max_deferred=len(keys))
@@ -328,7 +328,7 @@ class Tables:
         """Number a step that raised. Raises BrokenStepError if there is no constraint that could forbid it."""
         if self._constraint is None:
             raise BrokenStepError(RAISED, node, input)
-        own_label = self.labels.number(object())  # there is no result from which the constraint could take one
+        own_label = self.labels.number(object())  # a unique label, because there is no result to compute one from
         step = self._append_step(node, input, own_label)
         self._raising.add(step)
         self._examples.append(step)
@@ -355,9 +355,9 @@ class Tables:
         return permuted
 
     def _number_label(self, probed: list[ExecutedStep]) -> int:
-        """Return the number of a new step's label. `probed` is that step itself, and then under each probe.
+        """Return the number of a new step's label. `probed` contains the step, followed by its form under each probe.
 
-        A plain constraint may read anything in a step, so each step is its own label.
+        A constraint without labels may read anything in a step, so each step then gets a label of its own.
         """
         step = self.step_rows.count
         if not isinstance(self._constraint, LabelledConstraint):
@@ -391,7 +391,7 @@ class Tables:
         self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
 
     def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
-        """Show a step to the constraint, permuted by `_probes[probe]`; return the next ghost, None if forbidden."""
+        """Return the ghost after the step `example`, permuted by `_probes[probe]`, or None if the step is forbidden."""
         assert self._constraint is not None
         if example in self._raising:
             pid, before, input, _ = self.executed(example, self._probes[probe])
@@ -425,7 +425,7 @@ class Tables:
             self._sends.append(message)
 
     def _broken_property(self, step: int) -> str | None:
-        """Show a step to the properties, under each probe because a predicate may tell processes apart."""
+        """Return the name of a property that a step violates under any probe, or None. Predicates may be asymmetric."""
         for permutation in self._probes:
             broken = self.monitor.broken_by_step(*self.executed(step, permutation), self.depth)
             if broken is not None:

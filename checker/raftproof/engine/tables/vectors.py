@@ -68,10 +68,10 @@ class Vectors:
         return int(move) >> PERMUTATION_BITS
 
     def fingerprints(self) -> bytes:
-        """Return two uint64 for each vector: a hash, and the size of its orbit.
+        """Return two uint64 for each vector: a hash, and the number of its distinct permutations.
 
-        They are used to count the vectors of several searches, which number equal values differently. So the hash
-        is computed from the values, and is the least of the hashes of all permutations.
+        Fingerprints serve to count the distinct vectors of several searches, which number equal values differently. So
+        the hash is computed from the values themselves, and is the minimum over all permutations.
         """
         tables = self._tables
         node_hashes = stable_hashes(tables.nodes.values)

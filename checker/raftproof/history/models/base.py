@@ -23,7 +23,7 @@ from raftproof.history.values import ResultAtRevision, distinct, same, short_tex
 State = Hashable
 
 StepCounter = Callable[[int], None]
-"""Counts steps of work as configurations, and raises LimitError at a limit."""
+"""A callback that counts steps of work against the limit on configurations, and raises LimitError at any limit."""
 
 LINEARIZABLE = "linearizable"
 SEQUENTIAL = "sequential"
@@ -31,28 +31,28 @@ INVARIANTS = "invariants"
 FINAL_READS = "final-reads"
 
 MIN_LOST_WRITES = 3
-"""This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
+"""This many unsuccessful writes suggest that the store has no quorum. A few writes fail even in a healthy store."""
 
 
 def require(is_valid: object, expected: str, value: Any) -> None:
-    """Raise ValueError for an invalid value, for `Model.check`. An unknown result is always valid."""
+    """Raise ValueError unless `is_valid` is true or `value` is UNKNOWN. This is a helper for `Model.check`."""
     if not is_valid and value is not UNKNOWN:
         raise ValueError(f"expected {expected}, not {short_text(value)}")
 
 
 class SearchHints(Protocol):
-    """Limits on the writes of unknown outcome, which follow from the results of a history."""
+    """Restrictions on when writes of unknown outcome may take effect, derived from the results in a history."""
 
     are_forced: bool
-    """Whether the results say how many of them take effect, and when. Then the search need not try fewer first."""
+    """Whether the results fix how many of these writes take effect, and when, so the search need not try fewer."""
 
     def next_writes(
         self, state: State, unused: Iterable[ClientCall], pending: Sequence[ClientCall]
     ) -> list[ClientCall]:
         """Return those of the `unused` writes that may take effect in a state, the likeliest first.
 
-        If there is a linearization, there must be one that keeps to this. `pending` are the open operations with a
-        result that have not taken effect.
+        If the history has a linearization, it must also have one that uses only the returned writes. `pending` lists
+        the open operations that have a result and have not taken effect.
         """
         ...
 
@@ -74,7 +74,7 @@ ALL_KEYS = AllKeys()
 
 
 class KeyAccess(NamedTuple):
-    """The keys whose values an operation has shown, and those that it has written without showing the outcome."""
+    """The keys whose values an operation revealed, and the keys that it wrote without revealing their values."""
 
     read: Sequence[Hashable] = ()
     written: Sequence[Hashable] = ()
@@ -257,7 +257,7 @@ class Model:
 
     def observes(self, call: ClientCall) -> bool:
         """Return whether the outcome of a completed operation depends on the state."""
-        if call.is_stale:  # it may always return the initial state
+        if call.is_stale:  # a stale read may always return the initial state, so that result shows nothing
             return self.step(self.initial(), call.operation, call.result) is None
         function = call.operation.function
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
@@ -424,9 +424,9 @@ class SingleValueModel(Model):
         return (operation.value[1] if operation.function == "cas" else operation.value,)
 
     def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
-        """Return the values that outcomes depend on, and those from which unknown compare-and-sets lead to them."""
+        """Return the values that results depend on, and those that a cas of unknown outcome could turn into them."""
         todo = [distinct(self.absent)]
-        sources: dict[Hashable, list[Hashable]] = {}  # by the new value: the expected ones
+        sources: dict[Hashable, list[Hashable]] = {}  # maps a cas's new value to the values that it may replace
         for call in calls:
             if call.operation.function == "cas":
                 assert isinstance(call.operation.value, tuple)
@@ -464,7 +464,7 @@ class SingleValueModel(Model):
                 raise ValueError(f"the result of cas must be true or false, not {text_of(result)}")
 
     def seen(self, operation: Operation, result: Any) -> Hashable:
-        """Return the value read, or expected by a successful compare-and-set."""
+        """Return the value that a read returned or a successful compare-and-set expected, and otherwise UNKNOWN."""
         if operation.function == self.reads:
             return result  # type: ignore[no-any-return]
         if operation.function == "cas" and result is True:
@@ -473,7 +473,7 @@ class SingleValueModel(Model):
         return UNKNOWN
 
     def with_initial_value(self, value: Any) -> Model:
-        """Return this model with an initial value, the same for each key."""
+        """Return a copy of this model in which every key starts with `value`."""
         model = copy(self)
         model.first = to_hashable(value)
         return model
@@ -554,7 +554,7 @@ class KeyValue(SingleValueModel):
             return super().without_unseen_writes(calls)
         if any(isinstance(call.result, Refusal) for call in calls):
             return calls
-        # A text that only occurs across two results stays, which does no harm.
+        # A write is also kept if its string only appears where two results are joined, which is harmless.
         seen = "".join(call.result for call in calls if isinstance(call.result, str))
         return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 

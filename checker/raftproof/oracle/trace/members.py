@@ -8,10 +8,10 @@ from raftproof.oracle.steps import TraceConfiguration
 
 
 def last_change_of_voters(server: SpecServer, index: int) -> int:
-    """Return the index of the last entry, up to an index, that changes the voters; 0 without one.
+    """Return the index of the last entry at or before `index` that changes the voters, or 0 if there is none.
 
-    The specification asks a configuration only for its voters and quorums. So a change of the learners alone is an
-    ordinary entry for it, and the proof covers it as a ClientRequest.
+    The specification uses only the voters and quorums of a configuration. A change that affects only learners is
+    therefore an ordinary entry, which the proof covers as a ClientRequest.
     """
     changes = server.log.changes
     for position in reversed(range(len(changes))):
@@ -31,7 +31,7 @@ def configurations_from(server: SpecServer, index: int) -> list[TraceConfigurati
 
 
 def may_be_no_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
-    """Return whether a server is no voter in a configuration that may be in force."""
+    """Return whether the server is not a voter in at least one configuration that may be in effect."""
     index = server.log.last if when_appended else server.applied
     return not all(members.is_voter(name) for members in configurations_from(server, index))
 
@@ -39,8 +39,8 @@ def may_be_no_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
 def is_sole_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
     """Return whether a server is the only voter, so that nobody can be elected without its vote.
 
-    Where changes count once they are applied, others may still use the configuration before an uncommitted change, or
-    the one before that. So the committed configuration counts there, and all later ones.
+    If changes take effect when applied, other servers may still use the configuration before an uncommitted change, or
+    an even older one. The server must then be the only voter in the committed configuration and in all later ones.
     """
     index = server.log.last if when_appended else server.commit_index
     return all(members.voters | members.outgoing == {name} for members in configurations_from(server, index))

@@ -45,7 +45,7 @@ class DuplicatingNetwork:
         self._sent = OrderedDict[Hashable, Any]()
 
     def send(self, link: Link, message: Hashable, content: Any) -> None:
-        """Add a sent message; above the limit, forget the one that was sent longest ago."""
+        """Add a sent message. If that exceeds the limit, forget the oldest message."""
         self._sent[message] = content
         self._sent.move_to_end(message)
         if len(self._sent) > self._max_remembered:
@@ -53,14 +53,17 @@ class DuplicatingNetwork:
             self._has_forgotten = True
 
     def receive(self, link: Link, message: Hashable) -> Any:
-        """Return the content of a received message. Raises StepViolation; InconclusiveError if it may be forgotten."""
+        """Return the content of a received message.
+
+        Raises StepViolation if the message is unknown, or InconclusiveError if it may have been forgotten.
+        """
         try:
             return self._sent[message]
         except KeyError:
             raise self._not_sent() from None
 
     def latest(self, message: Hashable) -> Any:
-        """Return the content of an equal message that is still in the network, None if it is a separate message."""
+        """Return the content of an equal message that is still in the network, or None if there is none."""
         return self._sent.get(message)
 
     def all_sent(self) -> Iterable[tuple[Any, Any]]:
@@ -85,7 +88,7 @@ class UnorderedNetwork(DuplicatingNetwork):
         self._count = 0  # `_sent` has a list of contents for each message: one for each copy in flight
 
     def send(self, link: Link, message: Hashable, content: Any) -> None:
-        """Add a sent message; above the limit, forget all that are equal to the oldest one."""
+        """Add a sent message. If that exceeds the limit, forget all copies of the oldest message."""
         self._sent.setdefault(message, []).append(content)
         self._count += 1
         if self._count > self._max_remembered:
@@ -102,7 +105,7 @@ class UnorderedNetwork(DuplicatingNetwork):
         return contents.pop(0)
 
     def latest(self, message: Hashable) -> Any:
-        """Return None: equal messages are separate ones."""
+        """Return None, because this network treats equal messages as separate copies."""
 
 
 class FifoNetwork(UnorderedNetwork):
@@ -115,7 +118,7 @@ class FifoNetwork(UnorderedNetwork):
         self._links = defaultdict[Link, deque[QueuedMessage]](deque)
 
     def send(self, link: Link, message: Hashable, content: Any) -> None:
-        """Add a sent message; above the limit, forget the oldest on its link."""
+        """Add a sent message. If its link then exceeds the limit, forget the oldest message on that link."""
         queue = self._links[link]
         queue.append(QueuedMessage(message, content))
         if len(queue) > self._max_remembered:
@@ -123,9 +126,9 @@ class FifoNetwork(UnorderedNetwork):
             self._has_forgotten = True
 
     def receive(self, link: Link, message: Hashable) -> Any:
-        """Return the content of a message that arrives; earlier ones are lost.
+        """Return the content of a received message, and drop the earlier messages on its link as lost.
 
-        Of several equal messages it takes the first, so that as many as possible can still arrive.
+        If several messages are equal, the oldest is taken, so that as many messages as possible can still arrive.
         """
         queue = self._links[link]
         for place, queued in enumerate(queue):
@@ -144,7 +147,7 @@ NETWORKS: dict[Network, type[DuplicatingNetwork]] = {
 
 
 def network_named(name: Network | str | None) -> Network | None:
-    """Return the network that a caller names, None for None. Raises UsageError for an unknown name."""
+    """Return the network called `name`, or None if `name` is None. Raises UsageError for an unknown name."""
     try:
         return None if name is None else Network(name)
     except ValueError:

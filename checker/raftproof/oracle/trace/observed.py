@@ -40,7 +40,7 @@ CONSEQUENCES = {
     "term of a message": ("append_term",),
     "term": ("vote",),
 }
-"""For a false guard or a wrong value, the later checks of the same action that then have no meaning."""
+"""For each false guard or wrong value, the later checks of the same action that it makes meaningless."""
 
 
 def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
@@ -61,11 +61,11 @@ def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
 
 
 class ObservedStep(ActionSequence):
-    """The actions of a reported step. `log` is the reported log.
+    """The actions that explain a reported step. `log` is the reported log.
 
-    Some steps deviate from the action that they resemble, but other actions of the specification have the same effect.
-    The methods below take these other actions, and report a guard of their own, which the proof does not need. Common
-    designs are not reported at all: docs/reference/guards.md argues why each is safe.
+    Some steps deviate from the action that they resemble, although other actions of the specification have the same
+    effect. The methods below take those other actions, and report a harmless deviation under a separate guard name.
+    Common designs are not reported at all; docs/reference/guards.md explains why each is safe.
     """
 
     __slots__ = ("_before", "_consequences", "_log", "_step")
@@ -78,7 +78,7 @@ class ObservedStep(ActionSequence):
         self._before = before
         self._log = log
         self._consequences: tuple[tuple[int, str], ...] = ()
-        """The guards that are not to be reported, each with the position of its action."""
+        """The guards to suppress because an earlier guard was false, each with its action's position in `taken`."""
 
     def deviate(self, violation: StepViolation) -> None:
         position = len(self.taken)
@@ -104,7 +104,10 @@ class ObservedStep(ActionSequence):
             infer_actions(self, self._step, None, self._log)
 
     def _restart(self, goes_on: bool) -> None:
-        """Restart at the first index with the reported members. Later changes are applied when a step needs them."""
+        """Take Restart, with the earliest configuration that equals the reported members.
+
+        Later configuration changes are applied when a step needs them.
+        """
         state = self._step.state
         kept = self._log.cut(state.last).common_with(self.now.log)
         if self.now.leader and kept < self.now.log.last and self.allows(lambda trial: trial.lose_entries(kept)):
@@ -126,7 +129,7 @@ class ObservedStep(ActionSequence):
     # Designs that are no deviation
 
     def _is_waived(self, violation: StepViolation) -> bool:
-        """Return whether a false guard is safe here. `now` is the state before its action."""
+        """Return whether a false guard belongs to a known safe design. `self.now` is the state before the action."""
         guard = violation.guard
         if guard == "some server has started an election in that term":
             return self._has_begun_an_election()
@@ -140,7 +143,10 @@ class ObservedStep(ActionSequence):
         return may_commit_alone(self.n, self.now, self._actions.when_appended)
 
     def _has_begun_an_election(self) -> bool:
-        """Return whether a step only goes to the next term: it crashed before it wrote its vote, or needs no vote."""
+        """Return whether the server starts an election in the next term without recording a vote for itself.
+
+        That happens if it crashed before it wrote its vote, or if it is the sole voter and so needs no vote.
+        """
         step = self._step
         if step.state.term != self._before.current_term + 1 or step.state.vote not in (None, self._before.voted_for):
             return False
@@ -148,7 +154,7 @@ class ObservedStep(ActionSequence):
         return is_silent or is_sole_voter(self.n, self.now, self._actions.when_appended)
 
     def _abstains(self) -> bool:
-        """Return whether a server that is no voter starts an election without a vote for itself."""
+        """Return whether a server that may not be a voter starts an election without voting for itself."""
         state = self._step.state
         if state.role != "candidate" or state.vote is not None or is_term_received(self._step):
             return False
@@ -194,7 +200,7 @@ class ObservedStep(ActionSequence):
         self.now = replace(self.now, voted_for=None, votes_granted=frozenset())
 
     def lead_as_follower(self) -> None:
-        """Let a sole voter be a candidate in its present term, as if it had come there by Timeout."""
+        """Make a sole voter a candidate in its current term, as if it had entered that term by Timeout."""
         before = self.now
         if not may_lead_unelected(self.n, before, self._actions.when_appended):
             return
@@ -212,7 +218,7 @@ class ObservedStep(ActionSequence):
             self._note_last_entry(is_late=entry.term != self.now.current_term)
 
     def _note_last_entry(self, is_late: bool) -> None:
-        """Remember whether the new last entry of the log was stored after its term. Only a sole voter needs to know."""
+        """Record whether the last entry was stored after its term had ended. This matters only for a sole voter."""
         now = self.now
         is_late = is_late and now.commit_index < now.log.last and is_sole_voter(self.n, now, when_appended=True)
         if is_late != now.has_late_entry:
@@ -227,7 +233,7 @@ class ObservedStep(ActionSequence):
         super().time_out()
 
     def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
-        """Vote. To repeat a vote needs no action: the network may repeat it, too."""
+        """Vote for `candidate`. A repeated vote needs no action, because the network could also duplicate the vote."""
         if self.now.is_vote_implied:
             reason = f"it has led term {self.now.current_term}, and votes for {candidate} in it"
             self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another candidate"))
@@ -239,14 +245,14 @@ class ObservedStep(ActionSequence):
             super().vote(candidate, term, index, last_term)
 
     def count_vote(self, voter: str, term: int) -> None:
-        """Also remember a follower's votes. If it leads, that is a deviation, but it may well have a quorum."""
+        """Count a vote, even at a follower: a follower that becomes leader deviates, but may still have a quorum."""
         now = self.now
         if term == now.current_term and not (now.candidate or now.leader):
             self.now = replace(now, votes_granted=now.votes_granted | {voter})
         super().count_vote(voter, term)
 
     def refuse_entries(self, append: Append, last: int) -> None:
-        """Refuse entries. That needs no action if none are deleted: the message may be lost, too."""
+        """Refuse entries. A refusal that deletes nothing needs no action, because it is like losing the message."""
         if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
             reason = "it rejects entries although its log contains the preceding entry"
             self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
@@ -257,7 +263,11 @@ class ObservedStep(ActionSequence):
                 self._note_last_entry(is_late=True)
 
     def handle(self, append: Append) -> None:
-        """Append entries. A leader may send any commit index up to its own, after any entry of its log."""
+        """Handle AppendEntries, and explain a commit index that differs from the one that the message implies.
+
+        Another message could have had that effect, because a leader may send any commit index up to its own, after any
+        entry of its log.
+        """
         commit = self._step.state.commit
         specified = append.commit if append.commit < append.entries.last else append.entries.last
         if self.now.commit_index <= commit < specified:
@@ -286,7 +296,7 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, leader_commit=heard)
 
     def note_matching_entries(self, append: Append) -> None:
-        """Remember how far a message of the leader matches: with pending writes, the acknowledgement follows later."""
+        """Record how far the log matches the leader's message. With pending writes, the acknowledgement comes later."""
         now = self.now
         if append.term != now.current_term or now.role != "follower":
             return
@@ -316,7 +326,8 @@ class ObservedStep(ActionSequence):
     def compare(self, leader_log: SpecLog | None) -> None:
         """Report each value that the actions do not explain, and continue from the reported state.
 
-        `leader_log` is the log of the leader of the term. Raises UnknownStateError.
+        `leader_log` is the log of the current term's leader. Raises UnknownStateError if the server reports entries
+        that the trace has not shown.
         """
         state = self._step.state
         log = self._log
@@ -330,7 +341,7 @@ class ObservedStep(ActionSequence):
         if unexplained:
             self._take_over(log.cut(state.last), leader_log)
         apply_reported(self, self._step, self.now.log)
-        # The members are never taken over: quorums are always those of the log.
+        # The reported members are never adopted, because quorums must always follow from the log.
         members = self.now.configuration
         if state.configuration is not None and state.configuration != members:
             violation = self.mismatch("configuration", members, state.configuration)
@@ -338,7 +349,7 @@ class ObservedStep(ActionSequence):
             self.deviate(StepViolation("Apply", violation.reason, "learners") if is_harmless else violation)
 
     def _keep_vote(self) -> None:
-        """Take over the vote of an earlier term. It is no vote in this term, so the server must not send it."""
+        """Adopt a vote that the server kept from an earlier term. The server must not send it in this term."""
         vote = self._step.state.vote
         is_newer = self.now.current_term > self._before.current_term
         if is_newer and self.now.voted_for is None and vote is not None and vote == self._before.voted_for:
@@ -346,7 +357,10 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
     def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
-        """Return whether the reported votes or match indexes are the missing quorum. They are reported as wrong."""
+        """Return whether a missing quorum exists according to the reported votes or match indexes.
+
+        The wrong counts are reported as a deviation of their own, so the missing quorum need not be reported, too.
+        """
         state = self._step.state
         now = self.now
         if violation.guard != QUORUM or state.role != "leader":
@@ -357,7 +371,7 @@ class ObservedStep(ActionSequence):
         return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
 
     def _narrowed(self, violation: StepViolation) -> StepViolation:
-        """Return a narrower guard for a known design of libraries, so that it can be allowed alone."""
+        """Return `violation` under a more specific guard if it fits a known design, so users can allow just that."""
         state = self._step.state
         now = self.now
         received = type(self._step.message)
@@ -379,7 +393,7 @@ class ObservedStep(ActionSequence):
         return violation
 
     def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
-        """Continue from the reported state. Facts that it does not show are kept as far as they still apply."""
+        """Adopt the reported state. Facts that the report does not include are kept where they still apply."""
         state = self._step.state
         now = self.now
         is_same_term = state.term == now.current_term
@@ -410,7 +424,7 @@ class ObservedStep(ActionSequence):
         self._note_last_entry(is_late=now.has_late_entry or log != now.log)
 
     def _match_after(self, log: SpecLog) -> tuple[tuple[str, int], ...]:
-        """Return the match indexes that still hold: those of a leader that leads the same term as before."""
+        """Return the match indexes that are still valid. They are kept only if the server still leads the same term."""
         state = self._step.state
         for known in (self.now, self._before):
             if known.leader and state.role == "leader" and known.current_term == state.term:

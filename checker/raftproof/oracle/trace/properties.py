@@ -70,7 +70,7 @@ class SafetyMonitorState(NamedTuple):
 
 
 class SafetyProperties:
-    """Remembers the facts that a cluster has shown. Methods raise StepViolation if a step violates a property."""
+    """Checks the safety properties against a cluster's earlier steps. Methods raise StepViolation for a violation."""
 
     def __init__(self) -> None:
         # By server. Only the latest fact of each kind is kept, so that memory does not grow with the trace.
@@ -85,11 +85,11 @@ class SafetyProperties:
         self._applied: dict[str, int] = {}
         """The number of entries in the state machine."""
 
-        # Of the whole cluster
+        # Facts about the whole cluster
         self._leaders: dict[int, str] = {}
         """The leader of each term."""
         self._last_sent: dict[int, int] = {}
-        """With pending writes: the last index that this leader has sent."""
+        """For each term, the last index that its leader has sent. Only tracked in traces with pending writes."""
         self._committed = SpecLog()
         """The longest log that any server has committed."""
         self._members: dict[EntryId, msg.TraceConfiguration] = {}
@@ -133,7 +133,7 @@ class SafetyProperties:
         sends: Sequence[msg.Message] = (),
         starts: bool = False,
     ) -> None:
-        """Check a step of a server. `starts`: it has crashed and starts again."""
+        """Check one step of `server`. `starts` is true if the step is a start, or a restart after a crash."""
         acknowledges = False
         for message in sends:
             kind = type(message)
@@ -178,14 +178,14 @@ class SafetyProperties:
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
 
     def lose_unsynced(self, server: str) -> None:
-        """Let a server restart from an earlier state, for traces in which a step need not be durable."""
+        """Allow `server` to lose committed entries when it restarts, for traces in which a step need not be durable."""
         self._must_keep.pop(server, None)
 
     def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
-        """Let a server restart from its disk; return its state before without all that a crash may take.
+        """Allow `server` to restart from its disk, and return `before` without the state that a crash may lose.
 
-        Its term may go back, unless it has voted or acknowledged in a later one. Entries that it has committed may be
-        on other disks only.
+        The term may go back, but not below a term in which the server has voted or acknowledged entries. The commit
+        index is reset, because entries that the server has committed may be stored only on other disks.
         """
         self.lose_unsynced(server)
         vote = self._votes.get(server)
@@ -197,14 +197,15 @@ class SafetyProperties:
         return replace(before, current_term=term, commit_index=0)
 
     def note_sent(self, message: msg.AppendEntries) -> None:
-        """Only needed before `lose_pending_writes`."""
+        """Record how far the leader of the message's term has sent its log. Only `lose_pending_writes` needs this."""
         last = message.prev_index + len(message.entries)
         self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
 
     def _forget_unsent(self, server: str, after_term: int) -> None:
-        """A server may lead a forgotten term again. Its entries of that term bind it only if another can have them.
+        """Forget the unsent entries that `server` created as leader of terms after `after_term`, lost in a crash.
 
-        If it has sent none, another server may lead that term, too.
+        The server may lead such a term again, and is bound only by entries that another server may have received. If it
+        sent no AppendEntries in the term, another server may lead that term, too.
         """
         for known in (self._data, self._members):
             for entry in [each for each in known if each.term > after_term]:
@@ -215,7 +216,7 @@ class SafetyProperties:
                 del self._leaders[term]
 
     def log_of_leader(self, term: int) -> SpecLog | None:
-        """Return the log of the leader of a term, None if it is unknown or has led a later term."""
+        """Return the log of the leader of `term`, or None if that leader is unknown or has since led a later term."""
         led = self._led_terms.get(self._leaders.get(term, ""))
         return led.log if led is not None and led.term == term else None
 
@@ -243,7 +244,7 @@ class SafetyProperties:
     # Logs
 
     def _check_entries_kept(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
-        """Check that a changed log keeps the committed entries, the acknowledged ones, and all of a leader."""
+        """Check that a changed log keeps its committed and acknowledged entries, and that a leader deletes nothing."""
         log = after.log
         kept = log.common_with(before.log)
         committed = self._must_keep.get(server, 0)
@@ -271,7 +272,7 @@ class SafetyProperties:
         self._logs[server] = log
 
     def _check_acknowledgement(self, server: str, term: int, index: int, log: SpecLog) -> None:
-        """Check that a server has the entries that it acknowledges: those of the leader of this term."""
+        """Check that a server stores the entries that it acknowledges, and that they match the log of the leader."""
         theirs = self.log_of_leader(term) or log
         if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
             reason = f"it acknowledges entry {index}, but its log is {log}"
@@ -356,9 +357,9 @@ class SafetyProperties:
     # The content of entries
 
     def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
-        """Check that the entries after an index have the same content wherever their index and term appear.
+        """Check that the entries after index `prev` have the same content wherever their index and term appear.
 
-        Raises StepViolation if one does not, InconclusiveError if its data may be forgotten.
+        Raises StepViolation if an entry differs, and InconclusiveError if its earlier data may have been forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
             if not entry.term:  # judging cannot continue, because term 0 stands for a missing entry
@@ -390,7 +391,7 @@ class SafetyProperties:
 
     def _check_members(self, entry: EntryId, members: msg.TraceConfiguration | None) -> None:
         known = self._members.get(entry)
-        # Entries without members are too many to remember, but the logs have them.
+        # Ordinary entries are too many to keep in `_members`, so they are looked up in the logs.
         logs = (self._committed, *self._logs.values())
         if known is not None or any(log.term_at(entry.at) == entry.term for log in logs):
             reason = (
@@ -408,7 +409,7 @@ def violation(violated: properties.RaftProperty, reason: str) -> StepViolation:
 def check_installed(
     snapshot: msg.InstallSnapshot, before: SpecServer, after: SpecServer, reported: msg.TraceConfiguration | None
 ) -> None:
-    """Raise StepViolation if a server takes other voters from a snapshot than the committed entries have."""
+    """Raise StepViolation if a server installs a snapshot whose voters differ from the committed configuration."""
     members = snapshot.configuration
     # A server that has the last entry of a snapshot may only advance its commit index.
     is_installed = before.log.term_at(snapshot.index) != snapshot.index_term and snapshot.index <= after.commit_index

@@ -15,11 +15,11 @@ class LinearizableReads:
     def __init__(self) -> None:
         self._most_applied = 0
         self._needed = OrderedDict[tuple[str, str], int]()
-        """By server and name of the read: the number of entries that its answer must have."""
+        """For each server and read name, the number of applied entries that the answer must reflect."""
         self._has_forgotten = False
 
     def check(self, step: TraceStep, applied: int) -> None:
-        """Check the answers of a step, after which its server has `applied` entries. Raises StepViolation."""
+        """Check the reads that `step` answers; its server has now applied `applied` entries. Raises StepViolation."""
         if step.read is not None:
             self._needed[step.server, step.read] = self._most_applied
             if len(self._needed) > MAX_REMEMBERED:
@@ -42,7 +42,11 @@ class LinearizableReads:
             self._needed[step.server, answer.read] = 0  # the client ignores further answers
 
     def _unrequested_answer(self, server: str, read: str) -> Exception:
-        """Blame the library if the read began elsewhere, because only its messages can have carried the name here."""
+        """Return the error for an answer to a read that `server` never received.
+
+        If the read began at another server, the library is at fault, because only its messages can have carried the
+        read's name here. Otherwise, the step is malformed.
+        """
         origin = next((origin for origin, name in self._needed if name == read), None)
         if origin is None:
             return MalformedStepError(f"{server} answers the read {read!r}, which it has not received")
@@ -51,7 +55,7 @@ class LinearizableReads:
 
 
 def require_applied(step: TraceStep, applied: int) -> None:
-    """Raise MalformedStepError if an answer has more entries than the server has reported as applied."""
+    """Raise MalformedStepError if an answer reflects more entries than the server has reported as applied."""
     for answer in step.answers:
         if answer.applied > applied:
             raise MalformedStepError(

@@ -29,7 +29,7 @@ DURABILITY = {
     False: "servers write to disk before sending messages, but a leader may send entries before they reach its disk",
     True: "data that is reported to be on disk survives every crash",
 }
-"""The assumption without and with pending writes."""
+"""The durability assumption that the verdict states, keyed by whether the trace has pending writes."""
 
 
 class SafetyValidator:
@@ -95,7 +95,7 @@ class SafetyValidator:
             step = self._with_first_members(step)
         after = self._server_after(step, known)
         properties = self._properties
-        if step.log is not None:  # only now, so that the step has been compared with the specification
+        if step.log is not None:  # checked after `_server_after`, so that deviations are recorded first
             self._check_content(step, step.log.keep, step.log.entries, is_sent=False)
         starts = step.event == "start"
         if self._has_pending_writes:
@@ -113,13 +113,14 @@ class SafetyValidator:
         self._servers[step.server] = after
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
-        """Check that entries which a step stores or sends have the same content as wherever else they appear."""
+        """Check that each entry that a step stores or sends has the same content as everywhere else in the trace."""
         self._properties.check_entries(prev, entries)
 
     def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
-        """Check the properties without two kinds of messages, which bind their sender only through their effects.
+        """Check the safety properties for a step with pending writes.
 
-        A candidate may ask before its own vote is durable. A response may have waited since an earlier term.
+        Two kinds of messages are ignored, because they bind their sender only through their effects: vote requests,
+        which a candidate may send before its own vote is durable, and responses that have waited since an earlier term.
         """
         starts = step.event == "start"
         if step.disk and step.disk.log:
@@ -189,7 +190,7 @@ class SafetyValidator:
         self._reads.check(step, self._properties.applied_by(step.server))
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
-        """Return the step with the initial members if a server that joins does not know any yet.
+        """Return `step`, with the initial members filled in if a joining server reports an empty configuration.
 
         In the specification, every server begins with the initial members.
         """

@@ -55,7 +55,7 @@ class ReportedMatches(msgspec.Struct):
 
 
 class FalseGuard(NamedTuple):
-    """A deviation in one step. Its text is made only on demand: most callers never read it."""
+    """A deviation in one step. Its description is built only on demand, because most callers never read it."""
 
     guard: Guard
     violation: StepViolation
@@ -83,8 +83,8 @@ class TraceValidator(SafetyValidator):
         super().__init__(header, network)
         network = network or header.network
         self._network = NETWORKS[network]()
-        # A second network that never removes a message tells one that arrives too often or too late (harmless) from one
-        # that was never sent (unsafe).
+        # This second network keeps delivered messages. It distinguishes a message that arrives too often or too late
+        # (harmless) from a message that was never sent (unsafe).
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
         self._actions = ActionEvaluator(when_appended=self._when_appended, changed_at=last_change_of_voters)
         self._matches: dict[str, ReportedMatches] = {}
@@ -119,7 +119,7 @@ class TraceValidator(SafetyValidator):
         return configuration.voters | configuration.learners
 
     def _newest_configuration(self, server: SpecServer) -> msg.TraceConfiguration:
-        """Return the last configuration that may be in force: a trace need not show that a change is applied."""
+        """Return the newest configuration that may be in effect. A trace need not show when a change is applied."""
         if self._actions.when_appended:
             return server.configuration
         return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
@@ -138,10 +138,10 @@ class TraceValidator(SafetyValidator):
         return Deviation(first, guard.name, guard.is_needed, 1, guard.name in self._allowed)
 
     def _note_deviation(self, violation: StepViolation) -> None:
-        """Record a deviation. Raises the violation if it is not tolerated."""
+        """Record a deviation. In strict mode, raise the violation unless its guard is allowed."""
         guard = guard_of(violation)
         if any(earlier.guard == guard for earlier in self._false_guards):
-            return  # such as the same wrong field in the message to each follower
+            return  # a guard counts once per step, even if the message to each follower violates it
         step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
         self._false_guards.append(false_guard)
@@ -153,7 +153,7 @@ class TraceValidator(SafetyValidator):
         )
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
-        """Take the actions of a step, and note its deviations from them. They end at the reported state."""
+        """Take the actions that explain `step`, record its deviations, and return the server's reported state."""
         self._step = step
         self._false_guards.clear()
         content = None if step.message is None else self._receive(step.message)
@@ -169,7 +169,10 @@ class TraceValidator(SafetyValidator):
         return sequence.now
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
-        """The specification's logs have no data, so a step that only changes data would deviate from no guard."""
+        """Check the content of entries, and also record a violation as a deviation from the responsible action.
+
+        No guard would detect a step that changes only an entry's data, because the specification's logs have no data.
+        """
         try:
             super()._check_content(step, prev, entries, is_sent)
         except StepViolation as violation:
@@ -208,7 +211,7 @@ class TraceValidator(SafetyValidator):
         return sequence
 
     def _deliverable_to(self, server: str) -> Iterable[tuple[msg.Message, Content]]:
-        """Return the messages during which a server may have crashed. Its step does not say which."""
+        """Return the messages that `server` may have been handling when it crashed, which its step does not report."""
         sent = (self._all_sent or self._network).all_sent()
         return ((message, content) for message, content in sent if message.to == server)
 
@@ -220,7 +223,11 @@ class TraceValidator(SafetyValidator):
     def _explained_with_pending_writes(
         self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
     ) -> ObservedStep:
-        """Explain the change in memory, each message by the state that has made it, and each promise by the disk."""
+        """Return the actions that explain a step of a server with pending writes.
+
+        The actions explain the change in memory. Each sent message is checked against the state that created it, and
+        each vote, acknowledgement and commit is checked against the disk.
+        """
         writes = self._writes[step.server]
         writes.begin_step(step)
         start = before
@@ -230,7 +237,8 @@ class TraceValidator(SafetyValidator):
             start = self._actions.configured(writes.after_crash(before))
         elif step.event == "fail":
             start = self._actions.configured(writes.after_rollback(before, log))
-        sequence = self._explained(replace(step, sends=()), start, content, log)  # they may answer earlier messages
+        # The sent messages are checked separately below, because they may answer messages of earlier steps.
+        sequence = self._explained(replace(step, sends=()), start, content, log)
         if type(content) is Append:
             sequence.note_matching_entries(content)
         now = sequence.now
@@ -250,7 +258,10 @@ class TraceValidator(SafetyValidator):
         return sequence
 
     def _note_unless_pre_vote(self, violation: StepViolation) -> None:
-        """The log for which a waiting pre-vote was made is not known any more. It promises nothing."""
+        """Record a deviation, unless it concerns a pre-vote message.
+
+        A pre-vote promises nothing, and the log for which a delayed pre-vote was created is no longer known.
+        """
         if violation.action not in ("RequestPreVote", "HandleRequestPreVote"):
             self._note_deviation(violation)
 
@@ -318,7 +329,7 @@ class TraceValidator(SafetyValidator):
 
 
 def with_reported_counts(server: SpecServer, state: msg.TraceState) -> SpecServer:
-    """Return a server that also counts the reported votes and acknowledgements, although nobody has sent them."""
+    """Return `server` with the reported votes and match indexes added, even if no message justifies them."""
     match_index = dict(server.match_index)
     for follower, index in (state.match or {}).items():
         match_index[follower] = max(index, match_index.get(follower, 0))

@@ -25,7 +25,7 @@ from raftproof.oracle.trace.guards import PENDING_WRITES
 from raftproof.wording import counted
 
 MAX_PAST_STATES = 3_000
-"""Three for each term that begins while one write is pending."""
+"""Bounds the remembered states. Each term that begins while a write is pending adds about three."""
 
 ANY_ROLE = ""
 
@@ -52,25 +52,25 @@ class PastState(msgspec.Struct):
 
 
 class DiskPromises:
-    """The disk of one server, its promises, and the states whose messages may still wait for a write."""
+    """Tracks one server's disk, its promises, and the past states whose messages may still be waiting for a write."""
 
     def __init__(self) -> None:
         self._disk = SpecServer()
         self._old_disk = self._disk
-        """That before the present step."""
+        """The disk contents before the current step."""
         self._promised = Promise()
         self._past: dict[tuple[int, str], PastState] = {}
         """The last state in each term and role, since the last time that no write was pending."""
         self._replaced: list[SpecLog] = []
-        """The logs from which it has deleted entries since then. A pending write may have one of them."""
+        """The logs that the server has truncated since no write was last pending. A pending write may contain one."""
         self._is_idle = True
         self._has_failed = False
 
     def begin_step(self, step: msg.TraceStep) -> None:
-        """Take the reported disk. Raises MalformedStepError."""
+        """Record the disk contents that this step reports. Raises MalformedStepError if the step is inconsistent."""
         if self._is_idle and step.event in msg.WRITE_EVENTS:
             raise MalformedStepError(f'the event "{step.event}" ends a write: expected "pending" in the step before')
-        if self._is_idle and step.event != "other":  # "other" may end the last completion
+        if self._is_idle and step.event != "other":  # an "other" step may still belong to the last completed write
             self._past.clear()
             self._replaced.clear()
         self._old_disk = self._disk
@@ -80,7 +80,7 @@ class DiskPromises:
             self._disk = SpecServer(step.disk.term, step.disk.vote, log_after(self._disk.log, step.disk.log))
 
     def after_crash(self, server: SpecServer) -> SpecServer:
-        """Return a server with the term, the vote and the log of its disk."""
+        """Return the state in which `server` restarts: its term, vote and log are those on its disk."""
         disk = self._disk
         has_heard_leader = server.acknowledged.term >= disk.current_term or disk.log != server.log
         return replace(
@@ -95,12 +95,12 @@ class DiskPromises:
         )
 
     def forget_past(self) -> None:
-        """After a crash, no message waits, and no write."""
+        """Forget the past states and logs, because a crash discards all waiting messages and pending writes."""
         self._past.clear()
         self._replaced.clear()
 
     def after_rollback(self, server: SpecServer, log: SpecLog) -> SpecServer:
-        """Return a server after a failed write. A follower may delete its last entries, unless its disk has them."""
+        """Return `server` after a failed write. A follower may drop a suffix that is uncommitted and not on disk."""
         must_keep = max(server.commit_index, self._disk.log.common_with(server.log))
         if server.role != "follower" or not must_keep <= log.last == log.common_with(server.log):
             return server
@@ -108,7 +108,7 @@ class DiskPromises:
         return replace(server, log=log, acknowledged=acknowledged)
 
     def leave(self, before: SpecServer, after: SpecServer) -> None:
-        """Note that the state in memory changes. A promise ends where a later leader replaces the entries."""
+        """Record a change of the in-memory state. A promise no longer covers entries that a later leader replaces."""
         if (before.current_term, before.role) != (after.current_term, after.role):
             for role in (before.role, ANY_ROLE):
                 self._past[before.current_term, role] = PastState(before, before.log.last)
@@ -121,7 +121,7 @@ class DiskPromises:
                 past.kept = min(past.kept, kept)
 
     def origin_of(self, message: msg.Message, now: SpecServer) -> PastState:
-        """Return the state in which a message was made. It may have waited for a write, as it may in a network."""
+        """Return the state in which `message` was created. Waiting for a write is no different from a network delay."""
         term = message.term - (type(message) is msg.PreVote)
         role = SENDER_ROLES.get(type(message), ANY_ROLE)
         is_new = term == now.current_term and role in (now.role, ANY_ROLE)
@@ -129,7 +129,10 @@ class DiskPromises:
         return present if is_new else self._past.get((term, role), present)
 
     def is_within_queue_model(self, step: msg.TraceStep) -> bool:
-        """Return whether the proved model has a step: term and vote are on the disk, and no write has failed."""
+        """Return whether the queue model covers `step`.
+
+        It does if the term and vote are on disk, no write has failed, and no message of an earlier term is sent.
+        """
         state = step.state
         is_written = (state.term, state.vote) == (self._disk.current_term, self._disk.voted_for)
         is_late = any(0 < sent.term < state.term and not isinstance(sent, PRE_VOTES) for sent in step.sends)
@@ -138,7 +141,7 @@ class DiskPromises:
     # The guards
 
     def invented_state(self, *in_memory: SpecServer) -> Iterator[StepViolation]:
-        """Yield a violation unless the disk has a vote and a beginning of a log that the server has had in memory."""
+        """Yield a violation if the disk holds a term, vote or log prefix that the server never had in memory."""
         disk = self._disk
         if disk is self._old_disk:
             return
@@ -173,7 +176,7 @@ class DiskPromises:
                 self._promised = self._promised.joined(promise)
 
     def _promises_in(self, message: msg.Message, now: SpecServer) -> Iterator[tuple[str, str, Promise]]:
-        """Yield the key of the guard, the deed in words, and the promise, if a message makes one."""
+        """If `message` makes a promise, yield the guard's key, a description for the report, and the promise."""
         term = message.term
         origin = self.origin_of(message, now)
         match message:
@@ -188,7 +191,7 @@ class DiskPromises:
                 yield "lead", f"it acts as the leader of term {term}", Promise(term, origin.server.voted_for)
 
     def _lack(self, promise: Promise, now: SpecServer) -> str:
-        """Return the part of a promise that the disk lacks, or ""."""
+        """Describe how the disk fails to keep `promise`, or return "" if the disk keeps it."""
         disk = self._disk
         if disk.current_term < promise.term:
             return f"its disk has term {disk.current_term}"
@@ -209,7 +212,7 @@ def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
 
 
 def own_count(name: str, before: SpecServer, leader: SpecServer) -> int:
-    """Return the new commit index of a leader if its followers alone are no quorum for it; otherwise 0."""
+    """Return the leader's new commit index if the quorum for it needs the leader itself, and otherwise 0."""
     others = leader.matching(leader.commit_index) - {name}
     configurations = (before.configuration, leader.configuration)
     needs_itself = not any(members.is_quorum(others) for members in configurations)

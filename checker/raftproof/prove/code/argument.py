@@ -55,7 +55,7 @@ from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 
 ProofPart = Callable[[], None]
-"""A part of a proof. It starts without facts, and requires its goals of the current path."""
+"""One part of a proof: a function that starts on a path without facts, and states its goals with `path.require`."""
 
 OTHER = z3.Int("other")
 
@@ -99,7 +99,7 @@ def quorum_parts() -> Iterator[ProofPart]:
 
 
 def quorums_intersect(is_earlier: Callable[[Set, Term], Term], is_later: Callable[[Set, Term], Term]) -> None:
-    """Prove the axioms for two kinds of quorums, with the meaning that the code gives to them and to `may_follow`."""
+    """Prove the specification's quorum axioms for two kinds of quorums, as the code defines them and `may_follow`."""
     g, h = z3.Consts("g h", CONFIGURATION)
     q = arbitrary(frozenset[int], "q")
     r = arbitrary(frozenset[int], "r")
@@ -112,9 +112,10 @@ def quorums_intersect(is_earlier: Callable[[Set, Term], Term], is_later: Callabl
 
 
 def assume_sizes_add_up(sets: list[Set]) -> None:
-    """Assume two facts about all finite sets, for the regions of a Venn diagram.
+    """Assume two facts that hold for all finite sets, applied to the regions of the Venn diagram of `sets`.
 
-    The size of a set is the sum of the sizes of its regions. A region of more than one member has two different ones.
+    The size of a set is the sum of the sizes of its regions. A region of size at least 1 has a member, and a region of
+    size at least 2 has two distinct members.
     """
     sizes = {}
     for inside in product((True, False), repeat=len(sets)):
@@ -133,7 +134,7 @@ def assume_sizes_add_up(sets: list[Set]) -> None:
 
 
 def any_action(spec: SpecState, name: str, n: Term) -> tuple[Term, SpecState]:
-    """Return the guard of an action of a server with any parameters, and the state after it."""
+    """Return the guard of the action `name`, taken by server `n` with arbitrary parameters, and the state after it."""
     action = lemmas.EXTENDED.action(name)
     bindings = {each.name: any_value(each) for each in action.parameters[1:]}
     actor = SpecState(spec.functions, n)
@@ -146,7 +147,7 @@ def any_value(parameter: Variable) -> Any:
 
 
 def require_kept(spec: SpecState, actor: Term, conditions: Callable[[SpecState], Conditions]) -> None:
-    """Require that every action of a server keeps some conditions."""
+    """Require that `conditions` hold after any action that the server `actor` can take in the state `spec`."""
     for name in (*STEP_ACTIONS, *OUTPUT_ACTIONS):
         guard, after = any_action(spec, name, actor)
         with path.under(guard):
@@ -178,7 +179,7 @@ def confirmed_reads_stay_confirmed() -> None:
 
 
 def messages_stay_justified(cls: type) -> None:
-    """The actor may be any server: the sender, the receiver or a third one."""
+    """Prove that a sent message stays related after an action of any server, be it sender, receiver or a third."""
     spec = SpecState()
     message = any_message(spec, cls, SERVER)
     path.assume(*(spec.value(formula) for formula in lemmas.OF_ROUNDS.values()))
@@ -191,7 +192,7 @@ def messages_stay_justified(cls: type) -> None:
 
 
 def outputs_only_add_messages() -> None:
-    """Justify `SpecState.after_outputs`: a relation that OUTPUT_ACTIONS change only grows."""
+    """Prove that OUTPUT_ACTIONS never make a boolean state function false, as `SpecState.after_outputs` assumes."""
     spec = SpecState()
     for name, function in product(OUTPUT_ACTIONS, CHANGED_BY_OUTPUTS):
         if function.result == BOOLEAN:
@@ -214,7 +215,7 @@ SPEC, LOCAL, INPUT = map(z3.DeclareSort, ("SpecState", "ServerState", "Input"))
 IS_REACHABLE = z3.Function("is_reachable", SPEC, BOOL)
 IS_RELATED = z3.Function("is_related", SPEC, INT, LOCAL, BOOL)
 IS_JUSTIFIED = z3.Function("is_justified", SPEC, INPUT, BOOL)
-"""An input is justified if it is a message that is related, or if the driver keeps its promises."""
+"""An input is justified if it is a message related to the specification state, or comes from a correct driver."""
 
 
 def keeps(n: Term, before: Term, after: Term) -> Term:
@@ -231,7 +232,7 @@ def keeps(n: Term, before: Term, after: Term) -> Term:
 
 
 def sequences_keep() -> None:
-    """By induction on its length, a sequence of actions `keeps`, because each action does (`frame_parts`)."""
+    """Prove by induction that a sequence of actions satisfies `keeps`. `frame_parts` proves it for single actions."""
     first, second, third = z3.Consts("first second third", SPEC)
     path.require("no action", keeps(SERVER, first, first))
     path.assume(keeps(SERVER, first, second), keeps(SERVER, second, third))
@@ -251,7 +252,7 @@ def is_refined(spec: Term, servers: Callable[[Term], Term], is_sent: Callable[[T
 
 
 def induction_premises() -> tuple[dict[str, Term], Term]:
-    """Return the premises about a step or a restart of SERVER, and the invariant after it."""
+    """Return the named premises about a step or restart of SERVER, and the goal that the invariant holds afterwards."""
     before, after = z3.Consts("before after", SPEC)
     servers = z3.Function("state_of", INT, LOCAL)
     is_sent = z3.Function("is_sent", INPUT, BOOL)

@@ -1,4 +1,4 @@
-"""The symbolic options, state and input of a step. This file contains every assumption of the single-step proof."""
+"""The arbitrary options, state and input from which a step starts, and what the proof assumes about them."""
 
 import sys
 from collections.abc import Callable, Mapping
@@ -59,7 +59,7 @@ ASSUMPTIONS = {
     "checks at run time": "the run-time checks require_invariants and persist_first are correct. The prover "
     "interprets the other checks, but restates the condition of persist_first instead of reading its code",
 }
-"""The promises of the server around the core, by subject. They are tested, not proved."""
+"""What the proof assumes about the server around the core, by subject. These assumptions are tested, but not proved."""
 
 SENDER = z3.Int("sender")
 RECEIVED = z3.Const("received", MESSAGE)
@@ -69,9 +69,9 @@ OPTIONS = {
     "max_append_entries": z3.Int("max_append_entries"),
     "max_append_bytes": z3.Int("max_append_bytes"),
     "spares": z3.Int("spares"),
-    "pre_vote": z3.Bool("uses_pre_vote"),  # the specification has a function pre_vote, and SMT-LIB one name for each
+    "pre_vote": z3.Bool("uses_pre_vote"),  # in SMT-LIB, "pre_vote" would clash with the specification's function
 }
-"""The arguments of the constructor. All servers must have the same `servers`; the others may differ."""
+"""The symbolic arguments of the constructor. `servers` is the same on all servers, but the other options may differ."""
 
 
 def assume_lemmas(spec: SpecState, *groups: Mapping[str, Expression]) -> None:
@@ -81,19 +81,19 @@ def assume_lemmas(spec: SpecState, *groups: Mapping[str, Expression]) -> None:
 def made_with(
     make: Callable[..., Any], servers: Term, max_append_entries: Term, max_append_bytes: Term, **others: Term
 ) -> Any:
-    """Call a constructor as a server does. Other rules may have other names for the first three parameters."""
+    """Call a constructor as a server does, with three positional arguments, whose names a subclass may change."""
     return make(servers, max_append_entries, max_append_bytes, **others)
 
 
 def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, OwnOption]]:
-    """Return the rules with any valid options, and the options that they add."""
+    """Return a symbolic instance of `variant` with arbitrary valid options, and the custom options that it adds."""
     servers = OPTIONS["servers"]
     path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)
     first = configuration(FIRST)
     path.assume(for_all(lambda p: first.voters.has(p) == all_of(p >= 0, p < servers)))
     path.assume(*(for_all(lambda p: negation(each.has(p))) for each in (first.learners, first.removed)))  # noqa: B023
     path.assume(equal(first.outgoing, None))
-    if QUORUMS.get().fixed_voters:  # the solver cannot count the set above
+    if QUORUMS.get().fixed_voters:  # the solver cannot derive this size from the members
         path.assume(CARDINALITY(first.voters.name) == servers)
     construction = Construction(variant, OPTIONS)
     rules = made_with(construction.make, **OPTIONS)
@@ -105,7 +105,7 @@ def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, OwnOption]]:
 
 
 def any_state(spec: SpecState, leads: bool) -> RecordValue:
-    """Return any state of a leader, or of another server, that is related to a reachable state of the specification."""
+    """Return an arbitrary server state, a leader's if `leads`, that is related to the reachable state `spec`."""
     n = spec.n
     fields = {name: arbitrary(hint, name) for name, hint in field_types(core.ServerState).items() if name != "log"}
     saved = record(core.Snapshot, path.unknown("compacted"), 0, arbitrary(bytes, "content"), None)
@@ -113,7 +113,7 @@ def any_state(spec: SpecState, leads: bool) -> RecordValue:
     state = with_leadership(state, leads).but(log=record(core.Log, Items([]), saved, Items([])))
     state = state.but(**determined_fields(spec, state))
     path.assume(is_id(n), *configurations_are_valid())
-    path.assume(length(state.next_index) <= sys.maxsize)  # as of every tuple
+    path.assume(length(state.next_index) <= sys.maxsize)  # true of every Python tuple
     assume_lemmas(spec, lemmas.OF_SERVER, lemmas.OF_ROUNDS)
     path.assume(*(condition for _, condition in server_conditions(spec, state)))
     path.assume(negation(exists(state.confirmed_reads, lambda read: negation(is_confirmed(spec, n, read)))))
@@ -123,7 +123,7 @@ def any_state(spec: SpecState, leads: bool) -> RecordValue:
 
 
 def any_disk() -> RecordValue:
-    """Return any durable state, with no relation to a server."""
+    """Return an arbitrary durable state, which is not assumed to match the state of any server."""
     disk = arbitrary(core.DurableState, "disk")
     log = disk.log
     entries = as_range(log.entries)
@@ -137,24 +137,24 @@ def any_disk() -> RecordValue:
 
 
 def with_leadership(state: RecordValue, leads: bool) -> RecordValue:
-    """Assume that a server leads, or that it does not; return it without the other roles."""
+    """Assume that a server is a leader exactly if `leads`, and return its state without the excluded roles."""
     path.assume(has_role(state, core.Role.LEADER) == leads)
     roles = [case for case in cases(state.role) if (case.value is core.Role.LEADER) == leads]
     return state.but(role=Union(roles) if len(roles) > 1 else roles[0].value)
 
 
 def mention_change(spec: SpecState, index: Term) -> None:
-    """Mention the last change of the configuration up to an index."""
+    """Point the solver to the entry with the last configuration change at or before `index` (see `mention`)."""
     mention(spec.log(spec.n, spec.changed_at(spec.log(spec.n, index))))
 
 
 def mention(*entries: Term) -> None:
-    """Name some entries, so that the solver looks at them. This says nothing."""
+    """Add entries to the facts, so that the solver instantiates lemmas for them. This adds no constraint."""
     path.assume(*map(z3.Function("is_mentioned", ENTRY, BOOL), entries))
 
 
 def any_message(spec: SpecState, cls: type, to: Term) -> RecordValue:
-    """Return any message of a class that SENDER has sent."""
+    """Return an arbitrary message of class `cls` from SENDER to `to`, which is assumed to be related to `spec`."""
     message = arbitrary(cls, "message")
     message = message.but(**carried_fields(spec, message, RECEIVED))
     path.assume(*(condition for _, condition in message_conditions(spec, SENDER, to, message, RECEIVED)))
@@ -167,7 +167,7 @@ def any_message(spec: SpecState, cls: type, to: Term) -> RecordValue:
 
 
 def any_input(spec: SpecState, cls: type) -> RecordValue:
-    """Return any input of a class, or any received message of a class, that a correct driver gives."""
+    """Return an arbitrary input of class `cls` from a correct driver. A message is wrapped in a `Receive`."""
     if cls in (core.ReadRequest, core.ReadIndexRequest):
         assume_lemmas(spec, lemmas.OF_TERMS)
     if issubclass(cls, core.Message):

@@ -9,7 +9,7 @@ From a state that is related to a specification state, and for any input:
 - the state machine gets exactly the newly committed entries, in order;
 - it keeps its `contract` with the driver: requests, timers, elections and limits.
 
-An exception or a broken *property* refutes the rules. If they only break another condition, they deviate.
+The rules are *refuted* if a step raises or fails a goal of the kind "property". If only other goals fail, they deviate.
 """
 
 import ast
@@ -66,11 +66,14 @@ from raftproof.prove.interpreter.values import ASCENDING, ItemRange, Items, Reco
 from raftspec import raft
 
 QUESTIONS = ("configuration", "peers", "is_quorum")
-"""The rules that a server calls besides `start`, `step` and `may_write_last`."""
+"""The methods of `Raft` that a server calls besides `start`, `step` and `may_write_last`."""
 
 
 class SymbolicStep:
-    """The values that the current path has computed, with their own fields. `given` is None for a start."""
+    """Records the symbolic state `before` a step, its input (`given`) and its `result` on the current path.
+
+    The values include custom fields, so that `replay` can build a concrete example. `given` is None for a start.
+    """
 
     def __init__(self, variant: type[Raft]) -> None:
         self.variant = variant
@@ -89,15 +92,16 @@ class SymbolicStep:
         return rules
 
     def checked(self, what: str, result: Value, cls: type) -> Value:
-        """Require that a result has a type, in all its parts; return it without own fields."""
+        """Require that a result and all its components have the types that `cls` declares; drop its custom fields."""
         path.place = SourceLine()
         return with_type(what, self.own_fields.removed(result), cls)
 
 
 def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
-    """Return an interpreter that forks where a step, a log, a write or new members are made: merged, these are hard.
+    """Return an interpreter for `variant`, in which `summaries` override or extend SUMMARIES.
 
-    `summaries` replace some of SUMMARIES.
+    The interpreter forks in functions that build a Step, a Log, a Persist or a new Configuration, because merging such
+    values produces formulas that are hard for the solver.
     """
 
     @cache
@@ -120,12 +124,12 @@ def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | N
 
 
 def any_number(result: Value, *_: Value) -> Value:
-    """Return any integer for an integer. To be safe, a leader may send any number of entries."""
+    """Replace an integer result by an arbitrary integer, because safety does not depend on the size of a batch."""
     return for_examples(path.unknown("number"), result) if is_number(result) else result
 
 
 def any_batch_size(result: Value, entries: Value, *_: Value) -> Value:
-    """Return any number from one to all entries, for a result that is proved to be such a number."""
+    """Replace a result by an arbitrary count from 1 to `len(entries)` (0 if empty), if it is provably such a count."""
     size = length(entries)
     if not (is_number(result) and path.proves(any_of(result == size, all_of(result >= 1, result <= size)))):
         return result
@@ -138,24 +142,24 @@ def is_number(value: Value) -> bool:
 
 
 def for_examples(summary: Term, result: Term) -> Term:
-    """Return a summary; only examples know that it is equal to the result."""
+    """Return `summary`, and record that it equals `result`. Only examples use this equality, and proofs do not."""
     path.describe_for_examples(implies(all_of(*path.guards), summary == result))
     return summary
 
 
 def simple_members(members: Value, *_: Value) -> Value:
-    """Return a configuration in the specification's terms, if it is proved to be the one before the step."""
+    """Replace a configuration by the specification's simpler term for the one before the step, if provably equal."""
     before = configuration(SpecState().members)
     is_before = all_of(has_type(members, core.Configuration), equal(members, before))
     return before if path.proves(is_before, Effort.QUICK) else members
 
 
 SUMMARIES: dict[object, Summary] = {count_within: any_number, Raft.configuration: simple_members}
-"""The only functions whose results are replaced. Each is executed, and keeps a result that breaks its contract."""
+"""The only functions whose results are replaced. Each is still executed, and a result that fails its check is kept."""
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require everything of a step of a leader or of another server, with an input or a message of a class."""
+    """Require all conditions of one step, for an input or message of class `cls`. The server is a leader if `leads`."""
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
     rules = seen.any_rules()
@@ -171,7 +175,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
     explanation = StepExplanation(spec, given, after, outputs)
     explanation.take_actions()
-    path.set_aside("ranked")  # how the commit index was counted
+    path.set_aside("ranked")  # later goals rarely need to know how the commit index was computed
     require_outputs_justified(spec, after, outputs)
     spec = spec.after_outputs()
     is_following = any_of(has_role(after, Role.FOLLOWER), has_role(after, Role.PRE_CANDIDATE))
@@ -191,10 +195,10 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
 
 def require_natural_numbers(seen: SymbolicStep) -> None:
-    """Require that no own number of a sent message is negative, unless an own option or field was so before.
+    """Require that custom integer fields of sent messages are not negative, unless a custom option or field was before.
 
-    Each step assumes the limits of a received number, because `Raft.step` refuses any other message before a rule sees
-    it. An own `step` may see it, so then no such message may ever be sent.
+    The proof assumes that received numbers are in range, because `Raft.step` refuses other messages before a handler
+    sees them. An overridden `step` could see such a message, so in that case every sent number must be in range.
     """
     given = [*seen.own_fields.values.values(), *(option.value for option in seen.own_options.values())]
     for name, is_sent, value in seen.own_fields.sent_numbers:
@@ -206,7 +210,10 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
 
 
 def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
-    """Require that a server that crashes starts in a related state, also if its driver has saved a commit index."""
+    """Require that a crashed server restarts in a related state, even if its driver has saved a commit index.
+
+    If `has_written` is false, the server is a leader that crashed before it had written its latest entries.
+    """
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
     rules = seen.any_rules()
@@ -229,7 +236,7 @@ def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
 
 
 def after_a_loss(interpreter: Interpreter, spec: SpecState, leader: RecordValue) -> RecordValue:
-    """Take LoseEntries with any index that its guards allow; return the leader with the rest of its log."""
+    """Take the action LoseEntries with any index that its guards allow; return the leader with its shortened log."""
     last = path.unknown("last")
     path.assume(*(spec.value(guard, last=last) for guard in raft.LOSE_ENTRIES.guard.values()))
     spec.take(raft.LOSE_ENTRIES.name, last=last)
@@ -241,7 +248,7 @@ def up_to(interpreter: Interpreter, state: RecordValue, last: Term) -> RecordVal
 
 
 def writing_last(seen: SymbolicStep, leads: bool) -> None:
-    """Require that a crash is LoseEntries if `may_write_last` is true, for any disk and any part of the write."""
+    """Require that, if `may_write_last` is true, a crash at any point of the postponed write matches LoseEntries."""
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
     rules = seen.any_rules()
@@ -262,7 +269,7 @@ def writing_last(seen: SymbolicStep, leads: bool) -> None:
 
 
 def questions(seen: SymbolicStep, leads: bool) -> None:
-    """Require that the other rules that a server calls raise nothing. Being supported, they also change nothing."""
+    """Require that the QUESTIONS never raise and return their declared types. Supported code has no side effects."""
     interpreter = interpreter_for(seen.variant)
     rules = seen.any_rules()
     state = seen.own_fields.added(any_state(SpecState(), leads))
@@ -274,7 +281,7 @@ def questions(seen: SymbolicStep, leads: bool) -> None:
 
 
 def first_start(seen: SymbolicStep) -> None:
-    """Require that a new server starts in a state that is related to the initial one."""
+    """Require that a new server starts in a state that is related to the specification's initial state."""
     interpreter = interpreter_for(seen.variant)
     rules = seen.any_rules()
     path.assume(is_id(SERVER), *configurations_are_valid())
@@ -299,12 +306,12 @@ def leading_or_not(state: RecordValue) -> RecordValue:
 
 
 def with_type(what: str, value: Value, cls: type) -> Value:
-    """Require that a value has a type, in all its parts; return it."""
+    """Require that a value and all its components have the declared types; return it without ill-typed union cases."""
     path.place = SourceLine()
     goals = len(path.goals)
     path.require(f"{what} has the declared types", has_type(value, cls))
     if len(path.goals) > goals:
-        raise NoValueError  # the other conditions have no meaning
+        raise NoValueError  # the remaining conditions are meaningless for a value of the wrong type
     return narrowed(value, cls)
 
 
@@ -326,9 +333,10 @@ def require_related(spec: SpecState, state: RecordValue) -> None:
 
 
 def require_outputs_justified(spec: SpecState, after: RecordValue, outputs: Items) -> None:
-    """Justify each message, confirmed read and answer by actions of its own.
+    """Require that actions of the specification justify each sent message, confirmed read and answered read.
 
-    There may be any number of them. So each is justified after any actions of the others: `after_outputs`.
+    A step may have any number of these outputs, so each is justified on its own, in a state that allows for any actions
+    that the other outputs have taken (see `SpecState.after_outputs`).
     """
     for cls in MESSAGES:
         for output in each_item(sent(outputs, cls)):
@@ -344,7 +352,7 @@ def require_outputs_justified(spec: SpecState, after: RecordValue, outputs: Item
 def require_sent(spec: SpecState, to: Term, message: RecordValue) -> None:
     m = path.unknown("message", MESSAGE)
     if message.cls in APPENDS:
-        path.assume(negation(spec.append_sent(m)))  # only finitely many were sent
+        path.assume(negation(spec.append_sent(m)))  # an unused m exists, because only finitely many were sent
     if message.cls is core.AppendEntries:
         prev = message.prev_log_index
         spec.take("AppendEntries", m=m, prev=prev, last=prev + length(message.entries), commit=message.leader_commit)
@@ -362,7 +370,10 @@ def require_sent(spec: SpecState, to: Term, message: RecordValue) -> None:
 def require_durable(
     interpreter: Interpreter, before: RecordValue, after: RecordValue, simple: RecordValue, outputs: Items
 ) -> None:
-    """Require that only the first output writes, and that the disk then has the new durable state."""
+    """Require that only the first output may be a Persist, and that the disk then holds the new durable state.
+
+    `simple` equals `after`, but is expressed in the specification's terms, which are easier for the solver.
+    """
     disk = durable(before)
     for position, part in enumerate(outputs.parts):
         for write in of_class([part], core.Persist):
@@ -409,7 +420,7 @@ def require_applied(spec: SpecState, applied: Term, after: RecordValue, outputs:
 
 
 def require_in_order(indexes: ItemRange, applied: Term, commit: Term) -> Term:
-    """Require that the indexes of some Apply outputs follow `applied` without a gap; return the last one."""
+    """Require that the indexes of some Apply outputs follow `applied` without a gap; return the last applied index."""
     if not indexes.is_single and (offset(indexes) is None or indexes.order != ASCENDING):
         path.require("Apply outputs are in order", count(indexes) == 0)
     last = applied + count(indexes) if indexes.is_single or indexes.is_full_range else commit

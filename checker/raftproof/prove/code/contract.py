@@ -21,7 +21,7 @@ from raftproof.prove.interpreter.values import Items, RecordValue, Set, cases, s
 
 
 class SymbolicCall(NamedTuple):
-    """A step. `members` is the configuration before it, and `appended` the entry that a leader has appended."""
+    """One step of the core. `members` is the prior configuration, and `appended` is a leader's new entry, if any."""
 
     before: RecordValue
     members: RecordValue
@@ -32,12 +32,12 @@ class SymbolicCall(NamedTuple):
 
     @property
     def input(self) -> RecordValue:
-        """The message itself if there is a sender, else the timeout or the request."""
+        """The received message if the input is a `Receive`, and otherwise the timeout or the request itself."""
         return self.given.message if self.given.cls is core.Receive else self.given
 
     @property
     def starts_election(self) -> Term:
-        """Whether the server has a term that it has not heard from another one."""
+        """Whether the step raises the server's term above both its old term and the term of any received message."""
         term = self.after.current_term
         return all_of(term > self.before.current_term, term > self.input.fields.get("term", 0))
 
@@ -63,7 +63,7 @@ def require_contract(call: SymbolicCall) -> None:
 
 
 def require_reason_to_refuse(call: SymbolicCall) -> None:
-    """To the specification, a refusal is a lost message. Explorations do not accept one without a reason."""
+    """Require a reason for refusing entries, as explorations do. The specification sees a refusal as a lost message."""
     spec = SpecState()
     request = call.input
     prev = request.prev_log_index
@@ -96,7 +96,7 @@ def require_timer_follows_leader(call: SymbolicCall) -> None:
         implies(any_of(hears_leader, has_new_vote, call.starts_election), resets),
     )
     if resets is not False and call.input.cls not in (core.ElectionTimeout, core.ReadIndexResponse):
-        # An input that changes nothing can come again and again, and so stop the only server that can win.
+        # An input that changes nothing can recur forever, and so keep the only electable server from timing out.
         has_changed = negation(call.keeps("current_term", "voted_for", "role", "leader_id", "votes_granted"))
         has_reason = any_of(hears_leader, votes, call.before.role is Role.LEADER, has_changed)
         path.require("a server resets its timer only for a reason", implies(resets, has_reason))
@@ -129,7 +129,7 @@ def require_no_disruption(call: SymbolicCall) -> None:
 
 
 def require_leader_stays(call: SymbolicCall) -> None:
-    """A server that was cut off may send any message of an older term, and those of an election that is over."""
+    """Require that a leader keeps its role on a message from an older term, or a vote message from its own term."""
     cls = call.input.cls
     # A forwarded request of any term may remove the leader.
     if call.before.role is Role.LEADER and call.given.cls is core.Receive and cls is not core.ForwardedRequest:
@@ -140,7 +140,7 @@ def require_leader_stays(call: SymbolicCall) -> None:
 
 
 def pre_votes(call: SymbolicCall) -> Set:
-    """Return the server itself, and those that have granted it a pre-vote, in this input or before."""
+    """Return the set of the server itself and all servers that have granted it a pre-vote, in this input or earlier."""
     before = call.before
     is_granted = equal(call.input, record(core.PreVoteResponse, before.current_term, True))
     still_asks = all_of(has_role(before, Role.PRE_CANDIDATE), any_of(is_granted, call.keeps("current_term")))
@@ -152,7 +152,7 @@ def pre_votes(call: SymbolicCall) -> Set:
 
 
 def require_requested_entry(call: SymbolicCall) -> None:
-    """Require that entries and forwarded requests are those of a client. The specification allows any entry."""
+    """Require that new entries and forwarded requests match the client's request, which the specification omits."""
     request = call.input
     appended = call.appended
     if request.cls not in (core.ClientRequest, core.ForwardedRequest):
@@ -174,7 +174,10 @@ def require_requested_entry(call: SymbolicCall) -> None:
 
 
 def is_wanted(call: SymbolicCall, change: RecordValue | None, new: RecordValue | None) -> Term:
-    """Return whether an entry has the members of a request. Only a heartbeat timeout ends joint consensus."""
+    """Return whether `new`, the configuration in a new entry, is the one that the requested `change` asks for.
+
+    Without a requested change, an entry may have a configuration only to end joint consensus on a heartbeat timeout.
+    """
     old = call.members
     if new is None:
         return change is None
@@ -192,7 +195,7 @@ def is_wanted(call: SymbolicCall, change: RecordValue | None, new: RecordValue |
 
 
 def is_changed(old: RecordValue, change: RecordValue, new: RecordValue) -> Term:
-    """Return whether a configuration is the result of a change. A voter that should become a learner stays a voter."""
+    """Return whether `new` is `old` after a single-server change. A voter asked to be a learner stays a voter."""
     server = change.server
     removes = equal(change.to, Membership.REMOVED)
     promotes = equal(change.to, Membership.VOTER)

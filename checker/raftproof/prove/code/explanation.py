@@ -1,6 +1,7 @@
 """Guesses which actions of the specification a step of the code performs, from the step's input and result.
 
-A wrong proposal only makes a proof fail: the guards and the effects are those of the specification.
+A wrong guess only makes the proof fail, because the guards and effects come from the specification. The calls of
+`path.assume` in this module must still be trusted.
 """
 
 import z3
@@ -28,14 +29,14 @@ from raftproof.prove.interpreter.values import ItemRange, Items, RecordValue, Se
 from raftspec import raft
 
 NEW_CONFIGURATION = z3.Const("new_configuration", CONFIGURATION)
-"""The configuration of the entry that a step appends. It appends at most one."""
+"""The configuration in the entry that a leader appends. One constant suffices, as a step may append only one entry."""
 
 
 class StepExplanation:
-    """Takes the actions of a step, up to the point at which it sends its messages and answers reads.
+    """Applies to `spec` the actions that explain a step, except those that send entries or confirm and answer reads.
 
     Attributes:
-        appended: The entry that the server has appended as a leader, if it has.
+        appended: The entry that the server has appended as a leader, or None.
     """
 
     def __init__(self, spec: SpecState, given: RecordValue, after: RecordValue, outputs: Items) -> None:
@@ -130,7 +131,7 @@ class StepExplanation:
             i=commit,
             q=lambda: set_of(lambda p: any_of(p == n, spec.match_index(n, p) >= commit)),
         )
-        if not path.goals:  # so its guards are proved; later goals need these two
+        if not path.goals:  # the guards of AdvanceCommitIndex are proved, and later goals need these two of them
             path.assume(implies(advances, all_of(commit <= spec.last, spec.term_of(spec.log(n, commit)) == spec.term)))
 
     def _start_read(self) -> None:
@@ -159,7 +160,10 @@ def first_of(parts: list[ItemRange]) -> RecordValue:
 
 
 def new_entry(spec: SpecState, made: RecordValue) -> Term:
-    """Return the specification's entry for one that the leader appends. It exists if the configuration is valid."""
+    """Return a specification entry that is assumed to match `made`, the entry that the leader appends.
+
+    The assumption is consistent because the sort Entry contains every combination of fields with a valid configuration.
+    """
     e = path.unknown("entry", ENTRY)
     g = NEW_CONFIGURATION
     for _, members in cases(made.configuration):
@@ -177,7 +181,7 @@ def new_entry(spec: SpecState, made: RecordValue) -> Term:
 
 
 def confirm_read(spec: SpecState, x: Term, index: Term) -> None:
-    """Confirm the index of a read, unless that has happened before."""
+    """Take the action ConfirmRead for the read `x` and an index, unless that index is already confirmed for `x`."""
     spec.take("ConfirmRead", negation(spec.confirmed(x, index)), x=x, k=index, q=lambda: have_answered(spec, x))
 
 
@@ -186,7 +190,7 @@ def have_answered(spec: SpecState, x: Term) -> Set:
 
 
 def answer_read(spec: SpecState, x: Term) -> None:
-    """Answer a read, with an index that is confirmed or can be confirmed now."""
+    """Take the action AnswerRead for `x`, with an applied read index that is confirmed or can be confirmed now."""
     may_confirm = path.settled(spec.leader(spec.n))
     if may_confirm is not False:
         may_confirm = all_of(may_confirm, spec.is_commit_quorum(have_answered(spec, x), spec.members))

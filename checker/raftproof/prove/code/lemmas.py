@@ -121,7 +121,7 @@ INVARIANTS = (
 )
 
 NO_ROUND_YET = Proposition("no round yet", rounds[now] == 0, "A new leader's term has had no heartbeat round.")
-"""True whenever BecomeLeader is enabled."""
+"""A lemma that holds whenever the action BecomeLeader is enabled."""
 
 
 def with_history(action: Action, *assignments: Assignment) -> Action:
@@ -153,7 +153,7 @@ def lemma(
     *conclusions: Expression,
     when: Iterable[Expression] = (),
 ) -> Expression:
-    """Return that the premises imply the conclusions. The solver uses that `when` it has seen these terms."""
+    """Return the formula that the premises imply the conclusions for all `variables`. `when` is its trigger pattern."""
     body = implies(all_of(*premises), all_of(*conclusions))
     return for_all(variables, body, when) if variables else body
 
@@ -259,7 +259,7 @@ FOR_EXAMPLES = {
         when=[carried, carried_earlier],
     ),
 }
-"""No proof needs this one. It makes counterexamples realistic."""
+"""A lemma that no proof needs. It only makes counterexamples realistic."""
 
 HYPOTHESES = {
     *(invariant.name for invariant in INVARIANTS),
@@ -285,11 +285,11 @@ HYPOTHESES = {
     "guard",
     "initial state",
 }
-"""The hypotheses that the proofs of the lemmas need. With all of them, the solver takes much longer."""
+"""The hypotheses that the proofs of the lemmas need, by name. The solver is much slower if it gets all hypotheses."""
 
 
 def in_term(formula: Expression) -> Expression:
-    """Return a formula about all terms as one about the term t."""
+    """Remove the term `t` from a formula's quantified variables, so that the caller can bind `t` to one term."""
     assert isinstance(formula, ForAll)
     others = [variable for variable in formula.variables if variable is not t]
     return for_all(others, formula.body) if others else formula.body

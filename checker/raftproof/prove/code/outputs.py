@@ -11,7 +11,7 @@ from raftproof.prove.interpreter.values import ItemRange, Items, RecordValue, ca
 
 
 def of_class(parts: list[ItemRange], cls: type) -> list[ItemRange]:
-    """Return the items that are records of a class."""
+    """Return the parts restricted to those items that are records of class `cls`."""
     return [
         replace(part, item=value, keep=all_of(part.keep, condition))
         for part in parts
@@ -21,7 +21,7 @@ def of_class(parts: list[ItemRange], cls: type) -> list[ItemRange]:
 
 
 def sent(outputs: Items, cls: type) -> list[ItemRange]:
-    """Return the Send outputs with a message of a class."""
+    """Return the Send outputs whose message is of class `cls`."""
     return [
         replace(part, item=part.item.but(message=message), keep=all_of(part.keep, condition))
         for part in of_class(outputs.parts, core.Send)
@@ -31,7 +31,7 @@ def sent(outputs: Items, cls: type) -> list[ItemRange]:
 
 
 def sends(outputs: Items, cls: type, test: Callable[[RecordValue], Term] = lambda _: True) -> Term:
-    """Return whether a sent message of a class passes a test."""
+    """Return whether the outputs send some message of class `cls` that satisfies `test`."""
     return exists(Items(sent(outputs, cls)), lambda output: test(output.message))
 
 
@@ -40,7 +40,7 @@ def has_output(outputs: Items, cls: type) -> Term:
 
 
 def each_item(parts: list[ItemRange]) -> Iterator[RecordValue]:
-    """Yield an arbitrary item of each part. The body of the caller's loop runs under the guard that it exists."""
+    """Yield an arbitrary item of each part. The caller's loop body runs under the guard that this item exists."""
     for part in parts:
         x = None if part.is_single else path.unknown("position")
         with path.under(as_z3(part.keep if part.is_single else part.has(x))):

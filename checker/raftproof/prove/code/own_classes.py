@@ -1,7 +1,7 @@
 """Guesses which subclasses of ServerState and of the messages a user's rules use.
 
-A wrong proposal only makes a proof inconclusive: `own_fields` assumes these classes before each step, and requires
-them after it.
+A wrong guess only makes the proof inconclusive, because `own_fields` assumes these classes before each step, and
+requires them after the step.
 """
 
 from collections import defaultdict
@@ -29,16 +29,16 @@ OwnClasses = Mapping[core.Role | type, tuple[type, ...]]
 
 
 def core_class(cls: type) -> type:
-    """Return the state or the message of the core that a class extends; any other class itself."""
+    """Return the core's state or message class that `cls` extends, or `cls` itself if it extends none of them."""
     return next((each for each in EXTENSIBLE if issubclass(cls, each)), cls)
 
 
 def own_classes(variant: type[Raft]) -> OwnClasses:
-    """Return the classes that occur in random runs, and those that the rules name, but that never occur there."""
+    """Return the possible classes for each role and message, collected from random runs and from names in the code."""
     named = {cls for cls in named_classes(variant) if core_class(cls) is not cls}
     seen: dict[core.Role | type, set[type]] = defaultdict(set)
     for options in trial_options(variant) if named else ():
-        with suppress(Exception):  # the proof reports it
+        with suppress(Exception):  # the proof itself will report the exception
             for value in random_run(trial_rules(variant, 3, options)):
                 seen[value.role if isinstance(value, core.ServerState) else core_class(type(value))].add(type(value))
     anywhere = set().union(*seen.values())
@@ -52,7 +52,7 @@ def own_classes(variant: type[Raft]) -> OwnClasses:
 
 
 def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
-    """Return arguments for the constructor: the defaults, and each option of type bool switched."""
+    """Return constructor arguments to try: the defaults, and each bool option flipped, all with and without PreVote."""
     constructors = [vars(cls).get("__init__") for cls in variant.__mro__]
     signatures = [signature(each) for each in constructors if isinstance(each, FunctionType)]
     parameters = [parameter for each in signatures for parameter in each.parameters.values()]
@@ -62,7 +62,7 @@ def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
 
 
 def named_classes(variant: type[Raft]) -> set[type]:
-    """Return the classes that the source of some rules names, also through other functions and modules."""
+    """Return the classes that the code of `variant` refers to, directly or through other functions and modules."""
     reached: list[Any] = list(variant.__mro__)
     for each in reached:  # grows meanwhile
         for value in named_by(each):
@@ -84,7 +84,7 @@ def named_by(owner: type | FunctionType) -> list[Any]:
 
 
 def random_run(rules: Raft) -> Iterator[core.ServerState | core.Message]:
-    """Yield the states and the messages of three servers, with timeouts, requests, late messages and restarts."""
+    """Yield the states and messages of a random run of three servers, with timeouts, requests, delays and restarts."""
     random = Random(0)
     servers = [rules.start(server) for server in range(3)]
     yield from servers

@@ -1,8 +1,8 @@
 """Custom fields, which user-defined rules add to the state and to messages by subclassing.
 
 The only invariant of a custom field is its type: the field may hold any value of that type before a step, and must
-still have that type afterwards. The rules get the whole records. All other conditions of the proof are about the core's
-fields alone.
+still have that type afterwards. The rules receive records that include the custom fields, but all other conditions of
+the proof concern only the core's fields.
 """
 
 from collections.abc import Iterable, Iterator
@@ -31,12 +31,12 @@ def own_types(cls: type) -> dict[str, Any]:
 
 
 class OwnFields:
-    """The own fields on the current path.
+    """The custom fields of the state and the messages on the current path.
 
     Attributes:
-        values: Their values before the step, by names such as "PatientState.has_waited".
-        choices: The class of the state, and that of the message, if another one was possible, too.
-        sent_numbers: For each of them in a message: its name, whether the message is sent, and its value.
+        values: The value of each custom field before the step, by a name such as "PatientState.has_waited".
+        choices: The classes that this path chose for the state and the message, where several were possible.
+        sent_numbers: For each custom field of an outgoing message: its name, whether it is sent, and its value.
     """
 
     def __init__(self, classes: OwnClasses) -> None:
@@ -62,7 +62,7 @@ class OwnFields:
     # Before the step
 
     def added(self, record: RecordValue) -> RecordValue:
-        """Return a state or an input with any own fields. The path forks for each class that it may have."""
+        """Return a state or an input with arbitrary custom fields added. The path forks for each possible class."""
         if record.cls is core.Receive:
             return record.but(message=self.added(record.message))
         possible = self._possible(record) or {record.cls: True}
@@ -76,20 +76,20 @@ class OwnFields:
             first = path.name_count
             fields[field] = self.values[name] = arbitrary_named(hint, f"the field {name}")
             self._symbols[name] = path.names_since(first)
-            if issubclass(cls, core.Message):  # the core refuses a message with other numbers, as if it were lost
+            if issubclass(cls, core.Message):  # the core drops a message whose numbers are out of range
                 path.assume(*number_limits(fields[field]))
         self._first_fact = len(path.facts)
         return RecordValue(cls, {name: fields[name] for name in field_names(cls) or ()})
 
     def influencing(self, formulas: Iterable[Term]) -> list[str]:
-        """Return the fields on which some formulas, or the branches of the path, depend."""
+        """Return the names of the custom fields on which the formulas, or the branches taken on this path, depend."""
         relevant = [*formulas, *path.facts[self._first_fact :]]
         return [name for name, symbols in self._symbols.items() if path.depends_on(relevant, symbols)]
 
     # After the step
 
     def removed(self, result: Value) -> Value:
-        """Require that a result has the expected classes, and that own fields have their types; leave these out."""
+        """Require that a result has the expected classes and well-typed custom fields, and return its `core_part`."""
         for condition, record in self._unusual_records(result):
             name = record.cls.__name__
             is_expected = self._possible(record).get(record.cls, False)
@@ -108,7 +108,7 @@ class OwnFields:
         return core_part(result)
 
     def _unusual_records(self, value: Value) -> Iterator[tuple[Term, RecordValue]]:
-        """Yield the records that may have an own class, each with the condition that it exists."""
+        """Yield each record in a value whose class must be checked, with the condition that the record exists."""
         for condition, each in cases(value):
             if isinstance(each, RecordValue) and each.cls is not dict:
                 possible = self._possible(each) or {each.cls: True}
@@ -133,7 +133,7 @@ def core_fields(record: RecordValue) -> dict[str, Value]:
 
 
 def core_part(value: Value) -> Value:
-    """Return a value in which states and messages have the classes of the core."""
+    """Return a value with each state and message converted to its core class, which drops the custom fields."""
     match value:
         case RecordValue():
             fields = {name: core_part(field) for name, field in core_fields(value).items()}
@@ -151,7 +151,7 @@ def core_part(value: Value) -> Value:
 
 
 def number_limits(field: Value, greatest: int = MAX_INT64) -> tuple[Term, Term]:
-    """Return the lower and the upper limit of a field of a message; by default, as `check_input` requires them."""
+    """Return two formulas: an integer field is at least 0, and at most `greatest` (as in `check_input` by default)."""
     numbers = [case for case in cases(field) if kind(case.value) is int]
     low = all_of(*(implies(condition, number >= 0) for condition, number in numbers))
     return low, all_of(*(implies(condition, number <= greatest) for condition, number in numbers))

@@ -22,17 +22,17 @@ from raftproof.prove.interpreter.values import RecordValue, Value
 
 
 class OwnOption(NamedTuple):
-    """An option: its type, and any value of that."""
+    """A custom option: its type, and a symbolic value that stands for every value of that type."""
 
     hint: Any
     value: Value
 
 
 class Construction(Interpreter):
-    """Calls the constructor of some rules with unknown values in place of all defaults that a caller can replace.
+    """Calls the constructor of a `Raft` class with an arbitrary value for each option that a caller could set.
 
     Attributes:
-        options: These values by name, except for the `standard` options.
+        options: The arbitrary value of each custom option, by name. The `standard` options are not included.
     """
 
     def __init__(self, variant: type[Raft], standard: Collection[str]) -> None:
@@ -45,13 +45,13 @@ class Construction(Interpreter):
         self._refusals: set[tuple[SourceLine, str]] = set()
 
     def make(self, *arguments: Value, **keywords: Value) -> RecordValue:
-        """Return the rules. Raises UnsupportedError, with the name of an option that has no supported type."""
+        """Return the constructed instance. Raises UnsupportedError, naming the option, if an option is unsupported."""
         first = path.name_count
         rules = self.call(self._variant, *arguments, **keywords)
         limits = [rules.fields.get(name) for name in ("max_append_entries", "max_append_bytes")]
         for given, limit in zip(arguments[1:], limits, strict=False):
             for name, value in self._positional.items():
-                # It has only the values of that limit, which may not even include its default.
+                # A custom option in this position would get only the limit's values, perhaps not even its default.
                 if value is given and value is not limit and name not in self._standard:
                     raise UnsupportedError(f"the option {name} has the position of one of Raft's: make it keyword-only")
         for goal in list(path.goals):
@@ -110,7 +110,7 @@ class Construction(Interpreter):
 
 
 def has_subclasses(hint: Any) -> bool:
-    """Return whether a supported type contains a record that another class extends."""
+    """Return whether a supported type is, or contains, a record class that has subclasses."""
     if isinstance(hint, type) and field_names(hint) is not None:
         return bool(hint.__subclasses__()) or any(map(has_subclasses, field_types(hint).values()))
     return any(map(has_subclasses, get_args(hint)))
@@ -134,14 +134,14 @@ def type_of_option(function: FunctionType, parameter: Parameter) -> Any:
 
 
 def require_only_forwarded(constructor: ast.FunctionDef, standard: Collection[str]) -> None:
-    """Raise UnsupportedError if a constructor may take an option from its *args or **kwargs, which has no type."""
+    """Raise UnsupportedError if a constructor may read a custom option from *args or **kwargs, where it has no type."""
     starred = {each.arg for each in (constructor.args.vararg, constructor.args.kwarg) if each}
     harmless: list[ast.AST] = []
     for node in ast.walk(constructor):
         match node:
             case ast.Call(ast.Attribute(ast.Call(ast.Name("super")), "__init__"), arguments, keywords):
                 harmless += [each.value for each in arguments[-1:] if isinstance(each, ast.Starred)]
-                # In `kwargs | {...}`, no argument of the caller replaces an item.
+                # `kwargs | {...}` only forwards, because the caller's arguments cannot override the right operand.
                 harmless += [getattr(each.value, "left", each.value) for each in keywords if each.arg is None]
             case ast.Subscript(owner, ast.Constant(key)) | ast.Call(
                 ast.Attribute(owner, "get"), [ast.Constant(key), *_]

@@ -1,6 +1,7 @@
 """Chooses the quorums with which the given rules refine the specification.
 
-The choice need not be trusted: the theorem Quorums proves their overlap, and each step must have such a quorum.
+The choice need not be trusted, because the theorem Quorums proves that the chosen quorums overlap, and the theorems
+about steps prove that the code waits for such quorums.
 """
 
 import ast
@@ -33,11 +34,11 @@ MAJORITY = VOTER_COUNT / 2 + 1
 
 
 def quorums_of(variant: type[Raft]) -> Quorums:
-    """Return majorities, unless the rules count commit quorums in their own way, and smaller ones are safe."""
+    """Return the quorums for the proof: majorities, or flexible quorums if the rules count commits their own way."""
     if not overrides(variant, COMMIT_RULES):
         return MAJORITIES
     tried = next(filter(None, (flexible_quorums(variant, options) for options in trial_options(variant))), None)
-    if tried is None and refuses_all_changes(variant):  # its quorums may be small in states that no trial has
+    if tried is None and refuses_all_changes(variant):  # its quorums may be small in states that no trial reaches
         with suppress(Exception):
             tried = quorums_in(trial_clusters(variant, {}))
     if tried and tried.fixed_voters:
@@ -69,7 +70,7 @@ def sizes_text(quorums: FlexibleQuorums) -> str:
 
 
 def election_formula(variant: type[Raft]) -> Term | None:
-    """Return the rule `quorum` as a formula; None if it depends on an option, or never exceeds a majority."""
+    """Return the method `quorum` as a formula, or None if it depends on an option or never exceeds a majority."""
     formulas = []
 
     def interpret() -> None:
@@ -106,7 +107,7 @@ FIXED_MEMBERS_SOURCE = """
 def with_quorum_rules(
     base: type[Raft], election_rule: str | None, commit_rule: str | None, fixed_members: bool = False
 ) -> type[Raft]:
-    """Return a subclass that uses two formulas of `prove quorum`. A missing one is a majority.
+    """Return a subclass whose quorum sizes are two formulas, as in `prove quorum`. A formula of None means a majority.
 
     The prover reads source code, so the formulas are written into SOURCE.
 

@@ -26,10 +26,10 @@ COMMAND_SIZE = z3.Function("command_size", ENTRY, INT)
 COMMAND = z3.Function("command", ENTRY, INT)
 
 IS_STATE_AT = z3.Function("is_state_at", INT, INT, INT, BOOL)
-"""Whether bytes stand for the state machine after the committed entry at an index: the driver's promise in Compact."""
+"""Whether bytes (size, content) encode the state machine at a committed index, as the driver promises in Compact."""
 
 APPENDS = (core.AppendEntries, core.InstallSnapshot)
-"""The messages that are AppendEntries in the specification."""
+"""The message classes that the specification models as AppendEntries."""
 
 
 def record(cls: type, *fields: Value) -> RecordValue:
@@ -60,7 +60,7 @@ def last_index(log: RecordValue) -> Term:
     return log.snapshot.last_included_index + length(log.entries)
 
 
-# Servers. The role of a state is either LEADER, or any of the others: a leader's fields have another form.
+# Servers. A symbolic state is either known to be a leader or known not to be, because a leader's fields differ in form.
 
 
 def has_role(state: RecordValue, role: Role) -> Term:
@@ -68,7 +68,7 @@ def has_role(state: RecordValue, role: Role) -> Term:
 
 
 def determined_fields(spec: SpecState, state: RecordValue) -> dict[str, Value]:
-    """Return the fields of a server that follow from the specification's state, its role and its snapshot."""
+    """Return the values of the server's fields that the specification state determines, given its role and snapshot."""
     n = spec.n
     compacted = as_z3(state.log.snapshot.last_included_index)
     first = compacted + 1
@@ -93,7 +93,7 @@ def determined_fields(spec: SpecState, state: RecordValue) -> dict[str, Value]:
 
 
 def server_conditions(spec: SpecState, state: RecordValue) -> Conditions:
-    """Yield the rest of the relation, except `is_confirmed` for the confirmed reads."""
+    """Yield the named conditions that relate a server to `spec`, besides `determined_fields` and `is_confirmed`."""
     n = spec.n
     is_candidate = has_role(state, Role.CANDIDATE)
     is_follower = has_role(state, Role.FOLLOWER)
@@ -180,7 +180,7 @@ def is_confirmed(spec: SpecState, server: Term, read: RecordValue) -> Term:
 
 
 def carried_fields(spec: SpecState, message: RecordValue, m: Term) -> dict[str, Value]:
-    """Return the fields of a message that follow from the specification's AppendEntries m."""
+    """Return the values of a message's fields that are determined by `m`, an AppendEntries of the specification."""
     prev = spec.append_prev(m)
     last = spec.append_last(m)
     if message.cls is core.InstallSnapshot:
@@ -201,7 +201,7 @@ def numbers_in(message: RecordValue) -> list[Term]:
 
 
 def message_conditions(spec: SpecState, sender: Term, to: Term, message: RecordValue, m: Term) -> Conditions:
-    """Yield the rest of the relation for a message in the network."""
+    """Yield the named conditions that relate a message in the network to `spec`, besides `carried_fields`."""
     cls = message.cls
     t = as_z3(message.term)
     yield "it goes to another server", all_of(is_id(sender), sender != to)

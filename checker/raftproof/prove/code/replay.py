@@ -33,9 +33,9 @@ from raftproof.verdict import Verdict
 
 
 class Size(NamedTuple):
-    """The limits of an example: server ids, and entries after a snapshot. Only if `is_far` may that be at any index.
+    """The limits of an example: the number of server ids, and the number of entries after the index `base`.
 
-    `effort` multiplies the resources that the solver gets.
+    `base` is 0, unless `is_far` allows any index. `effort` multiplies the resources that the solver gets.
     """
 
     ids: int
@@ -63,14 +63,14 @@ SIZES = (
     Size(3, 1),
     Size(2, 1, is_far=True, effort=4),
 )
-"""Are tried in this order. The last three are for paths on which the solver reaches its limit with the others."""
+"""The sizes to try, in order. The last three are for paths on which the solver reaches its limit with the others."""
 MAX_READS = 2
 MAX_LINES = 1_000_000
-"""A replay that executes more lines is stopped."""
+"""A replay is stopped after it has executed this many lines."""
 
 
 class RuleCall(NamedTuple):
-    """A call of a rule on CPython, and the line at which it has returned."""
+    """A call of a `Raft` method on CPython. `place` is the line at which the call returned."""
 
     place: SourceLine
     arguments: dict[str, Any]
@@ -79,9 +79,9 @@ class RuleCall(NamedTuple):
 
 @dataclass
 class StepReplay:
-    """A step on CPython. It ends with a `result`, or with an `error` at a place.
+    """A concrete step that was executed on CPython. It either returned `result`, or raised `error` at `place`.
 
-    `given` is None for a restart, and the disk for the rule `may_write_last`.
+    `given` is the step's input. For a restart it is None, and for a call of `may_write_last` it is the disk.
     """
 
     options: dict[str, Any]
@@ -96,11 +96,11 @@ class StepReplay:
 
 
 class Refutation(NamedTuple):
-    """A broken condition, the line that is most likely its cause, and the step that breaks it.
+    """A violated condition, the line that most likely causes the violation, and the step that demonstrates it.
 
     Attributes:
-        is_deviation: The step raises nothing and breaks no property. It only leaves the specification or the contract.
-        rests_on: The own fields and classes on which the step depends. No cluster may ever give them these values.
+        is_deviation: Whether the step only departs from the specification or contract, and violates no property.
+        rests_on: The custom fields and classes on which the violation depends. Their values may be unreachable.
     """
 
     condition: str
@@ -140,7 +140,7 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
 
 
 def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
-    """Return the own fields on which a broken goal depends, or else the classes that might have been others."""
+    """Return the custom fields on which a violated goal depends, or else the chosen classes that may matter."""
     fields = seen.own_fields.influencing(goal.formula for goal in goals if goal is broken or goal.kind == "exception")
     lacks_field = replay.error_type in (AttributeError, TypeError)
     classes = [cls for cls in seen.own_fields.choices if lacks_field or core_class(cls) is not cls]
@@ -148,7 +148,7 @@ def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: Step
 
 
 def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: StepReplay) -> Refutation | None:
-    """Return a refutation if CPython raises, or computes the result for which a goal is false."""
+    """Return a refutation if the replay raises, fails a run-time check, or gives the result that violates the goal."""
     if replay.error:
         return Refutation(f"the step raises nothing, but here it raises {replay.error}", replay.place, replay)
     error = error_in_driver(replay)
@@ -162,7 +162,7 @@ def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: Step
 
 
 def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
-    """Return whether the goal can be proved for an example: then that violates a fact that the search left out."""
+    """Return whether an example is spurious: the goal is provable for it, so it violates a fact the search omitted."""
     pairs = [
         (seen.before, replay.before),
         (seen.given, replay.given),
@@ -173,7 +173,7 @@ def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
 
 
 def agrees_with_cpython(seen: SymbolicStep) -> bool | None:
-    """Return whether CPython computes the interpreter's result for an example of a proved path; None without one."""
+    """Return whether CPython and the interpreter agree on an example of a proved path, or None if none is found."""
     for size in SIZES:
         example = search_for(seen, size).example()
         replay = example and replayed(seen, example)
@@ -335,7 +335,7 @@ def is_as_predicted(seen: SymbolicStep, example: PathExample, replay: StepReplay
 
 
 def error_in_driver(replay: StepReplay) -> str:
-    """Return the error that a server would raise after the step."""
+    """Return the error that a server's run-time checks or its disk write would raise after the step, or "" if none."""
     if replay.given is None or not isinstance(replay.result, core.Step):
         return ""
     try:
@@ -349,10 +349,14 @@ def error_in_driver(replay: StepReplay) -> str:
 
 
 def blamed_place(replay: StepReplay) -> SourceLine:
-    """Return where the first changed rule has returned something else than Raft's; else the innermost handler."""
+    """Return the line that most likely causes a violation.
+
+    The best guess is where an overridden method first returned a different result than `Raft`'s own method would. The
+    fallbacks are another overridden method, and then the innermost handler.
+    """
     own = tuple(f"{cls.__name__}." for cls in Raft.__mro__)
     changed = [call for call in replay.calls if not call.place.function.startswith(own)]
-    for name in () if changed else QUESTIONS:  # a law may be about a rule that only the driver calls
+    for name in () if changed else QUESTIONS:  # a step lemma may concern a method that only the driver calls
         code = getattr(getattr(replay.rules, name, None), "__code__", None)
         if code and not code.co_qualname.startswith(own):
             return SourceLine(code.co_filename, code.co_firstlineno, code.co_qualname)

@@ -39,7 +39,7 @@ from raftspec.logic import BOOLEAN, Action, Expression, Function, Sort, Variable
 
 
 class Translation(Symbolic):
-    """Translates formulas with integers as servers, and with names that are new on the current path."""
+    """Translates formulas to Z3, with servers as integers, and with constants that are fresh on the current path."""
 
     def sort(self, sort: Sort) -> Any:
         return INT if sort == raft.SERVER else super().sort(sort)
@@ -57,7 +57,7 @@ SERVER = z3.Int("n")
 """The server that takes the step."""
 
 READ_OF = z3.Function("read_of", INT, INT, LOGIC.sort(raft.READ))
-"""The read of a server with a request id."""
+"""Maps a server and a request id to the specification's Read."""
 
 SETS_OF = {name: z3.Function(f"{name}_of", CONFIGURATION, FINITE_SET) for name in core.Configuration.__struct_fields__}
 IS_JOINT = z3.Function("is_joint", CONFIGURATION, BOOL)
@@ -70,12 +70,12 @@ def larger(a: Term, b: Term) -> Term:
 
 
 class Quorums(NamedTuple):
-    """The meaning of the specification's quorums. Any set that overlaps each election quorum is a commit quorum.
+    """The interpretation of the specification's quorums. A commit quorum is any set that overlaps all election quorums.
 
     Attributes:
-        election_formula: The size of an election quorum, in VOTER_COUNT. None means majorities for both kinds.
-        fixed_voters: Whether the sort Configuration has only those with the first voters. No step may make another.
-        text: The same in words.
+        election_formula: The size of an election quorum, as a term in VOTER_COUNT. If None, all quorums are majorities.
+        fixed_voters: Whether every configuration has the initial voters. If so, no step may change the voters.
+        text: A description of the quorums for the report.
     """
 
     election_formula: Term = None
@@ -92,11 +92,11 @@ class Quorums(NamedTuple):
 MAJORITIES = Quorums()
 
 QUORUMS = ContextVar("quorums", default=MAJORITIES)
-"""Those of the current theorem."""
+"""The quorums that the current theorem uses."""
 
 
 def configuration(g: Term) -> RecordValue:
-    """Return a configuration of the specification as one of the code. It is joint if it has outgoing voters."""
+    """Convert the specification's configuration `g` to the code's record. `outgoing` is None unless `g` is joint."""
     fields: dict[str, Any] = sets_of(g)
     return RecordValue(core.Configuration, fields | {"outgoing": merged(IS_JOINT(g), fields["outgoing"], None)})
 
@@ -106,7 +106,7 @@ def sets_of(g: Term) -> dict[str, Set]:
 
 
 def as_set(servers: Value) -> Set:
-    """Return a field of a configuration; None has no members."""
+    """Return a field of a configuration as a set, treating None as the empty set."""
     if isinstance(servers, Set):
         return servers
     return set_of(lambda x: any_of(*(all_of(when, each.has(x)) for when, each in cases(servers) if each is not None)))
@@ -159,7 +159,10 @@ def is_commit_quorum(q: Set, g: Term) -> Term:
 
 
 def may_follow(g: Term, h: Term) -> Term:
-    """At most one server becomes a voter or stops being one, or joint consensus begins or ends. No id is forgotten."""
+    """Return whether the configuration `h` may directly follow `g`.
+
+    Either at most one voter is added or removed, or joint consensus begins or ends. The greatest id must not decrease.
+    """
     old = sets_of(g)["voters"]
     new = sets_of(h)
     moved = set_of(lambda x: old.has(x) != new["voters"].has(x))
@@ -189,7 +192,7 @@ def configurations_are_valid() -> list[Term]:
 
 
 def voters_are_fixed() -> list[Term]:
-    """Return the fact that all configurations have the first voters, if the quorums need that."""
+    """Return the fact that all configurations have the initial voters, or no fact if the quorums allow changes."""
     if not QUORUMS.get().fixed_voters:
         return []
     g = z3.Const("g", CONFIGURATION)
@@ -225,16 +228,16 @@ STEP_ACTIONS = (
     *("AdvanceCommitIndex", "Apply", "StartRead", "ChooseReadIndex", "AcknowledgeReads"),
 )
 OUTPUT_ACTIONS = ("AppendEntries", "ConfirmRead", "AnswerRead")
-"""A step may consist of any number of these: one or two for each of its outputs."""
+"""The actions that justify outputs. A step may take any number of them, because each output needs one or two."""
 
 MERGED_ACTIONS = ("StepDown", "StepAside")
-"""They only change the role. A path for each case would repeat the rest of the proof."""
+"""The actions that never fork the path. They only change the role, and a fork would repeat the rest of the proof."""
 
 CHANGED_BY_OUTPUTS = [assignment.function for name in OUTPUT_ACTIONS for assignment in EXTENDED.action(name).update]
 
 
 class SpecState:
-    """A state of all servers and the network, in which server `n` acts. Its functions are attributes."""
+    """A specification state of all servers and the network, in which server `n` acts. Its functions are attributes."""
 
     def __init__(self, functions: State = ANY_STATE, n: Term = SERVER) -> None:
         self.functions = functions
@@ -256,15 +259,15 @@ class SpecState:
 
     @property
     def members(self) -> Term:
-        """The configuration that counts for the server."""
+        """The configuration that is in effect on server `n`."""
         return self.value(raft.configuration(raft.n))
 
     def take(self, name: str, when: Term = True, **parameters: Any) -> None:
-        """Let the server take an action if `when` is true, and require its guards.
+        """Update this state by the action `name` of server `n` where `when` is true, and require the action's guards.
 
-        A parameter may be a function without arguments: it is only called if the action may be taken.
+        A parameter may be given as a function without arguments, which is called only if the action may be taken.
         """
-        assert name in STEP_ACTIONS or name in OUTPUT_ACTIONS  # `argument` covers these
+        assert name in STEP_ACTIONS or name in OUTPUT_ACTIONS  # the module `argument` covers only these actions
         if when is not True:
             when = path.fork(when) if path.may_fork and name not in MERGED_ACTIONS else path.settled(when)
         if when is False:
@@ -279,7 +282,7 @@ class SpecState:
         self.functions = self.after(action, bindings, when).functions
 
     def after(self, action: Action, bindings: dict[str, Any], when: Term = True) -> "SpecState":
-        """Return the state after an action, without a look at its guards."""
+        """Return the state after an action, which takes effect only where `when` is true. Guards are not checked."""
         new = LOGIC.after(action, SymbolicScope(self.functions, bindings={"n": self.n, **bindings}))
         names = [assignment.function.name for assignment in action.update]
         return SpecState(
@@ -287,7 +290,7 @@ class SpecState:
         )
 
     def after_outputs(self) -> "SpecState":
-        """Return a state that stands for all to which OUTPUT_ACTIONS can lead: more messages were sent."""
+        """Return an over-approximation of the states that any number of OUTPUT_ACTIONS can reach from this state."""
         return SpecState({**self.functions, **{each.name: self._grown(each) for each in CHANGED_BY_OUTPUTS}}, self.n)
 
     def _grown(self, function: Function) -> Callable[..., Term]:
@@ -297,7 +300,10 @@ class SpecState:
 
 
 def either(condition: Term, then: Callable[..., Term], otherwise: Callable[..., Term]) -> Callable[..., Term]:
-    """Return one of two functions. It remembers its values: a chain of actions would compute them again and again."""
+    """Return a function that is `then` where `condition` holds, and `otherwise` elsewhere.
+
+    The function caches its results, because a chain of actions would otherwise compute them many times.
+    """
     values: dict[tuple[int, ...], tuple[Term, list[Term]]] = {}
 
     def function(*arguments: Term) -> Term:

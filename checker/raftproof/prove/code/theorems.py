@@ -29,14 +29,14 @@ from raftproof.verdict import BaseResult, Conclusion, Verdict
 CLAIM = "every step of the code follows the specification"
 
 MAX_OPEN_PATHS = 4
-"""A theorem is given up after this number of paths without a proof and without a counterexample."""
+"""The proof of a theorem is abandoned after this many paths that have neither a proof nor a counterexample."""
 
 RECURSION_LIMIT = 10_000
-"""The interpreter needs some dozen frames for each call of the code."""
+"""Python's recursion limit during a proof. The interpreter needs a few dozen frames for each interpreted call."""
 
 
 class CodeTheorem(NamedTuple):
-    """A line of the result. `parts` gets a record for the symbolic values of the current path."""
+    """A theorem about the code. `parts(seen)` returns the parts of its proof, which record their values in `seen`."""
 
     name: str
     meaning: str
@@ -72,7 +72,7 @@ COSTS: dict[type, int] = {
     core.TimeoutNow: 1,
     core.ElectionTimeout: 1,
 }
-"""The inputs with long proofs come last, so that most bugs are found early."""
+"""The relative cost of each input's proof. Expensive proofs run last, so that most bugs are found early."""
 
 INPUTS = [cls for cls in get_args(core.Message | core.Input) if cls is not core.Receive]
 
@@ -150,11 +150,12 @@ class CodeOutcome:
     """The result of one theorem about the code.
 
     Attributes:
-        paths: The number of paths of the code.
-        examples: With `compare`, how many paths had an example on which CPython agrees. The others are impossible.
+        paths: The number of paths through the code.
+        examples: With `compare`, the number of paths with an example on which CPython agrees. If the theorem is proved,
+            the other paths are impossible.
         executed: The statements that were interpreted.
-        extensions: The own options, the own fields and the flexible quorums that the theorem covers, in words.
-        proposal: The quorums and the own classes that were chosen for it. All theorems must have the same.
+        extensions: Descriptions of the custom options, custom fields and flexible quorums that the theorem covers.
+        proposal: The quorums and custom classes that the proof chose. All theorems must make the same choice.
     """
 
     outcome: TheoremResult
@@ -247,7 +248,7 @@ def prove_in_turn(
     tasks: Tasks | None,
     claim: str = CLAIM,
 ) -> CodeProof:
-    """Prove some theorems, up to the first with a counterexample."""
+    """Prove the named theorems in order, and stop after the first that has a counterexample."""
     results: list[CodeOutcome] = []
     with closing(results_in_turn(prove, names, tasks)) as running:
         for result in running:
@@ -260,9 +261,9 @@ def prove_in_turn(
 def results_in_turn(
     prove: Callable[[str], CodeOutcome], names: Iterable[str], tasks: Tasks | None
 ) -> Generator[CodeOutcome, None, None]:
-    """Yield the result of each theorem, up to the first with a counterexample. Closing this cancels the workers."""
+    """Yield each theorem's result, up to the first counterexample. Closing the generator cancels the workers."""
     proposals = []
-    # Z3's search depends on the terms that its process has made before, and so would depend on which worker is free.
+    # Z3's search depends on the terms that its process has built before, so only a new process makes it reproducible.
     running: Any = map_proofs(tasks or Tasks(), prove, names, in_new_process=True)
     with closing(running):
         for result in running:
@@ -320,7 +321,7 @@ def deep_recursion() -> Iterator[None]:
 
 @dataclass
 class Attempt:
-    """The attempt to prove a theorem. `inconclusive_reasons` say why it is not proved."""
+    """The state of an attempt to prove one theorem. `inconclusive_reasons` explains why the theorem is not proved."""
 
     seen: SymbolicStep
     compares: bool
@@ -362,9 +363,9 @@ class Attempt:
                 self.extensions[f"every {type_name(hint)} value of the field {cls.__name__}.{name}"] = None
 
     def _has_example(self, theorem: CodeTheorem) -> bool:
-        """Whether some path runs on CPython. Assumptions that contradict each other would prove anything.
+        """Return whether some path has an example that runs on CPython, so that its assumptions are consistent.
 
-        The paths are explored again, after the proof: a search for examples in between would disturb the solver.
+        The paths are explored again after the proof, because a search for examples during it would disturb the solver.
         """
         for part in theorem.parts(self.seen):
             for _ in path.explore(partial(self._run, part)):
@@ -393,7 +394,7 @@ class Attempt:
         self.examples += bool(agrees)
         if agrees is False:
             self.inconclusive_reasons.append("a bug in the prover: CPython computes a different result on one path")
-        elif agrees is None and not path.proves(False):  # a fork also takes a side that it cannot exclude at once
+        elif agrees is None and not path.proves(False):  # a fork may have entered an impossible path
             self.inconclusive_reasons.append("a path is proved, but has no small example to compare with CPython")
 
 

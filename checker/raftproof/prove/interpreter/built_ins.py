@@ -1,6 +1,6 @@
-"""Models of built-in functions and methods. A function as an argument arrives as a Python callable on symbolic values.
+"""Models of built-in functions and methods. A callback, such as `key`, arrives as a Python callable on symbolic values.
 
-An iterator is evaluated eagerly. That only adds goals, for items that CPython would never compute.
+Iterators are evaluated eagerly. This is sound because it only adds goals, for items that CPython would never compute.
 """
 
 import ast
@@ -174,7 +174,7 @@ def dropped_while(test: Callback, items: Value, /) -> Items:
 def bisected(
     is_right: bool, items: Value, wanted: Value, /, lo: Value = 0, hi: Value = None, *, key: Callback | None = None
 ) -> Term:
-    """Return a position whose neighbours are on either side of `wanted`. If the items are sorted, there is only one."""
+    """Return a position whose neighbours lie on either side of `wanted`. For sorted items, that position is unique."""
     whole = by_position(as_sequence(items))
     low = integer(lo)
     size = checked_length(Items([whole], items.cls))
@@ -214,7 +214,7 @@ def one_part(parts: list[ItemRange]) -> ItemRange:
 
 
 def checked_length(value: Value, /) -> Term:
-    if any(kind(case.value) is range for case in cases(value)):  # all other objects are in memory
+    if any(kind(case.value) is range for case in cases(value)):  # only a range can be too long for `len`
         path.raises_unless(length(value) <= sys.maxsize, "OverflowError")
     return length(value)
 
@@ -386,7 +386,7 @@ CALLBACKS: dict[Any, int | str] = {
     **dict.fromkeys((*FILTERS, map, itertools.starmap, itertools.takewhile, itertools.dropwhile), 0),
     **dict.fromkeys((max, min, bisect.bisect_left, bisect.bisect_right), "key"),
 }
-"""The position or the name of the argument that is a function."""
+"""For each built-in function that takes a callback, the position or the keyword of that argument."""
 
 SET_METHODS: dict[str, Callable[..., Value]] = {
     "difference": partial(combined, ast.Sub()),

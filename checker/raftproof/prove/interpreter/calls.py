@@ -23,12 +23,12 @@ from raftproof.prove.interpreter.values import RecordValue, Union, Value, explic
 MAX_CALL_DEPTH = 30
 
 Summary = Callable[..., Value]
-"""Gets the result of a function, then its arguments. It returns an equal value, or one that stands for more values."""
+"""Replaces a function's result. It gets the result and the arguments, and returns an equal or a more general value."""
 
 
 @dataclass(eq=False)
 class BoundMethod(Callee):
-    """A function with its first argument."""
+    """A function that is bound to its first argument, `owner`."""
 
     function: FunctionType
     owner: Value
@@ -36,16 +36,17 @@ class BoundMethod(Callee):
 
 @dataclass(eq=False)
 class BuiltInMethod(Callee):
-    """A model of a built-in function, with its first arguments."""
+    """A model of a built-in function or method, with any leading arguments already bound."""
 
     model: Callable[..., Value]
 
 
 class Interpreter:
-    """Executes calls on the current path. `forks` selects the functions in which conditions fork the path.
+    """Executes calls symbolically on the current path.
 
-    Forks make more paths, merging makes larger formulas. The choice only affects speed. So do `summaries`, which
-    replace the results of some functions by simpler values.
+    `forks` selects the functions in which a condition forks the path. In all others, both branches are merged. Forking
+    creates more paths and merging creates larger formulas, so the choice only affects speed. `summaries` also serve
+    speed: they replace the results of some functions by simpler values.
 
     Examples:
         >>> from calendar import isleap
@@ -64,7 +65,7 @@ class Interpreter:
         self._depth = 0
 
     def call(self, function: Value, /, *arguments: Value, **keywords: Value) -> Value:
-        """Return the result of a call. Raises UnsupportedError and NoValueError: use it within `path.explore`."""
+        """Return a call's result. Call within `path.explore`, which handles UnsupportedError and NoValueError."""
         match function:
             case Union():
                 return split(function, lambda each: self.call(each, *arguments, **keywords))
@@ -147,7 +148,7 @@ class Interpreter:
     def initialize(
         self, instance: RecordValue, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
     ) -> RecordValue:
-        """Return an instance after the first `__init__` of some classes."""
+        """Run the first `__init__` that `classes` define on `instance`, and return the initialized instance."""
         require_plain(instance.cls)
         function = class_member(classes, "__init__")
         does_nothing = function is object.__init__ and not arguments and not keywords
@@ -184,7 +185,7 @@ class Interpreter:
         return self._member(cls.__mro__, name, cls, owner)
 
     def _member(self, classes: tuple[type, ...], name: str, cls: type, instance: Value) -> Value:
-        """Return an attribute that a class defines. `instance` is None if it is read from the class itself."""
+        """Return an attribute that one of `classes` defines. `instance` is None for an access on the class itself."""
         if name == "_replace" and isinstance(instance, RecordValue) and issubclass(cls, tuple):
             return BuiltInMethod(partial(replaced, tuple, instance))
         try:
@@ -203,7 +204,7 @@ class Interpreter:
 
 
 class Constructor(Frame):
-    """Executes `__init__`. It may only assign and read attributes of the new object, which so has no alias."""
+    """Executes `__init__`, which may use `self` only to assign and read attributes, so that the object has no alias."""
 
     caller: Interpreter
 
@@ -257,7 +258,7 @@ def call_model(model: Callable[..., Value], arguments: Any, keywords: dict[str, 
 
 
 def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Variables:
-    """Return the variables with which a call begins."""
+    """Return the local variables at the start of a call: the parameters and, in a method, the value of `super()`."""
     node = definition_of(function)
     names = function.__code__.co_varnames[: function.__code__.co_argcount]
     real = dict(zip(names[::-1], (function.__defaults__ or ())[::-1], strict=False))

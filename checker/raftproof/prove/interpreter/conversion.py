@@ -47,7 +47,7 @@ def field_names(cls: type) -> tuple[str, ...] | None:
 
 
 def reads_field(cls: type, name: str, position: int) -> bool:
-    """Return whether the attribute of a record class is the one that reads a field."""
+    """Return whether a record class's attribute `name` is still the generated descriptor that reads that field."""
     descriptor = class_member(cls.__mro__, name)
     if issubclass(cls, tuple):
         return type(descriptor) is TUPLE_FIELD and descriptor.__get__(tuple(range(len(cls._fields)))) == position  # type: ignore[attr-defined]
@@ -69,7 +69,7 @@ def type_name(hint: Any) -> str:
 
 
 def lifted(value: Any) -> Value:
-    """Return the symbolic form of a real value. Raises UnsupportedError, above all for one that could change."""
+    """Return the symbolic form of a concrete value. Raises UnsupportedError if the value is mutable or not modelled."""
     cls = type(value)
     if cls in (int, bool) or (is_constant(value) and value is not UNASSIGNED):
         return value
@@ -88,7 +88,7 @@ def lifted(value: Any) -> Value:
 
 
 def is_dispatch_table(table: dict[Any, Any]) -> bool:
-    """Return whether a dict maps classes to functions or their names. The proof assumes that it is constant."""
+    """Return whether a dict maps classes to functions or names. The proof assumes that such a dict never changes."""
     has_classes = all(type(key) in METACLASSES for key in table)
     return bool(table) and has_classes and all(type(each) in (FunctionType, str) for each in table.values())
 
@@ -99,7 +99,10 @@ def natural(stem: str) -> Term:
 
 
 def arbitrary(hint: Any, stem: str) -> Value:
-    """Return any int, bool, bytes, None, frozenset[int], tuple[T, ...], member of an enum, record or union."""
+    """Return a symbolic value that stands for every value of the type `hint`. The names of its symbols use `stem`.
+
+    The type may be int, bool, bytes, None, frozenset[int], tuple[T, ...], an enum, a record class or a union of these.
+    """
     origin = get_origin(hint)
     if hint is NoneType:
         return None
@@ -123,7 +126,7 @@ def arbitrary(hint: Any, stem: str) -> Value:
 
 
 def arbitrary_named(hint: Any, subject: str) -> Value:
-    """Return any value of a type. Raises UnsupportedError, with the `subject` that has the type."""
+    """Return `arbitrary(hint)`. If the type is unsupported, raise an UnsupportedError whose message names `subject`."""
     try:
         return arbitrary(hint, "own")
     except UnsupportedError as error:
@@ -151,7 +154,7 @@ def has_type(value: Value, hint: Any) -> Term:
 
 
 def narrowed(value: Value, hint: Any) -> Value:
-    """Return a value that `has_type`, without the cases of its unions that have another type."""
+    """Return `value` without the union cases that do not fit `hint`. The caller must have proved `has_type` first."""
     options = classes_in(hint)
     if isinstance(value, Union):
         kept = [Case(condition, narrowed(each, hint)) for condition, each in value.cases if class_of(each) in options]
@@ -174,5 +177,5 @@ def class_of(value: Value) -> Any:
 
 
 def classes_in(hint: Any) -> dict[type, Any]:
-    """Return the alternatives of a type, by their class."""
+    """Return the alternatives of a union type, keyed by their classes. Any other type is its only alternative."""
     return {get_origin(each) or each: each for each in (get_args(hint) if get_origin(hint) is UnionType else [hint])}

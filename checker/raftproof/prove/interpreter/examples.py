@@ -1,7 +1,7 @@
-"""Finds real values that satisfy the facts of the current path. No proof depends on this.
+"""Finds concrete values that satisfy the facts of the current path. No proof depends on this module.
 
-The solver rarely finds a model of quantified facts. So they are instantiated for a few values, and sets get a few
-possible members. Such an example may violate an instance that was left out: confirm it by running the real code.
+The solver rarely finds a model of quantified facts, so the search instantiates them for a few values, and limits sets
+to a few possible members. An example may therefore violate an omitted instance: confirm it by running the real code.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -66,7 +66,7 @@ class ExampleSearch:
         assert_all(self._solver, [self.finite(all_of(*facts)), self._extensionality()])
 
     def example(self, *conditions: Term, preferably: Sequence[Term] = ()) -> "PathExample | None":
-        """Return an example in which some conditions are true, and most of the others; None if none is found."""
+        """Return an example that satisfies all `conditions` and most of `preferably`, or None if none is found."""
         self._solver.push()
         assert_all(self._solver, [self.finite(self._expanded(as_z3(condition))) for condition in conditions])
         answer = answer_of(self._solver, assertions=None)
@@ -90,17 +90,17 @@ class ExampleSearch:
         return None
 
     def finite(self, term: Term) -> Any:
-        """Return a term in which membership and size have their meaning for sets of few possible members."""
+        """Return `term` with set membership and set size expanded over the few possible `members`."""
         return z3.substitute_funs(as_z3(term), (HAS, self._has), (CARDINALITY, self._size))
 
     def _extensionality(self) -> Term:
-        """Sets with the same members are the same."""
+        """Return the axiom that two sets with the same members are equal."""
         name = z3.Const("name", FINITE_SET)
         with_members = z3.Function("with_members", *[BOOL] * len(self.members), FINITE_SET)
         return z3.ForAll([name], with_members(*(IS_MEMBER(name, each) for each in self.members)) == name)
 
     def _expanded(self, formula: Any) -> Any:
-        """Return a goal with its quantifiers expanded, so that it is not denied for a value without facts."""
+        """Expand a goal's quantifiers over the domains, so that it cannot fail at a value that no fact constrains."""
         if z3.is_quantifier(formula):
             return as_z3(all_of(*self._instances(formula)))
         if z3.is_and(formula) or z3.is_or(formula) or z3.is_not(formula) or z3.is_implies(formula):
@@ -122,14 +122,14 @@ class ExampleSearch:
 
 
 class PathExample:
-    """A solution of the facts of a path."""
+    """A Z3 model of the facts of a path, which assigns a concrete value to each symbolic value."""
 
     def __init__(self, search: ExampleSearch, model: Any) -> None:
         self._search = search
         self._model = model
 
     def real(self, value: Value) -> Any:
-        """Return the real value of a symbolic one. Raises TooLargeError."""
+        """Return the concrete Python value of a symbolic value in this example. Raises TooLargeError."""
         match value:
             case z3.ExprRef():
                 result = self._model.eval(self._search.finite(value), model_completion=True)

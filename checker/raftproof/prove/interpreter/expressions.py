@@ -1,4 +1,4 @@
-"""Evaluates expressions. The local variables are a dict that is never changed."""
+"""Evaluates expressions. Local variables are kept in a dict, which an assignment copies instead of mutating."""
 
 import ast
 from collections import ChainMap
@@ -31,14 +31,14 @@ from raftproof.prove.interpreter.values import (
 )
 
 Variables = dict[Any, Value]
-"""The values of a frame by name. The keys in angle brackets are the interpreter's own."""
+"""The local variables of a call, by name. Keys in angle brackets, like "<super>", are internal to the interpreter."""
 
 SUPER = "<super>"
 HOLDS = "<holds>"
 
 
 class Callee:
-    """A value that keeps other values for a later call."""
+    """The base class of values that capture other values for a later call, such as closures and bound methods."""
 
 
 @dataclass(eq=False)
@@ -60,7 +60,7 @@ class Super(Callee):
 
 
 class Caller(Protocol):
-    """Executes calls, which contain expressions again: see `calls.Interpreter`."""
+    """The interface through which expressions make calls. `calls.Interpreter` implements it."""
 
     def call(self, function: Value, /, *arguments: Value, **keywords: Value) -> Value: ...
 
@@ -68,7 +68,11 @@ class Caller(Protocol):
 
 
 def is_lazy(value: Value) -> bool:
-    """Return whether a value may read variables later: CPython does, while the interpreter has read them already."""
+    """Return whether a value is or contains an iterator or a `Callee`, such as a closure.
+
+    CPython lets such a value read variables later, whereas the interpreter has read them already. The two would
+    disagree if a variable changed in between.
+    """
     match value:
         case Union():
             return any(is_lazy(case.value) for case in value.cases)
@@ -87,7 +91,7 @@ def eager(value: Value) -> Value:
 
 @cache
 def captured_names(node: ast.AST) -> frozenset[str]:
-    """Return the names that the lambdas, nested functions and generator expressions within a node read."""
+    """Return the names that occur in the lambdas, nested functions and generator expressions within a node."""
     lazy = inside(node, ast.Lambda, ast.FunctionDef, ast.GeneratorExp)
     return frozenset(name.id for each in lazy for name in inside(each, ast.Name))
 
@@ -136,7 +140,7 @@ class ExpressionEvaluator:
             raise UnsupportedError(f"an assignment to a variable that a lambda or a generator reads ({name})")
 
     def condition(self, test: ast.expr, variables: Variables) -> tuple[Term, Variables]:
-        """Return the truth of a condition, and the variables after the `:=` with which its operands begin."""
+        """Return the truth of a condition, and the variables after any `:=` at the start of one of its operands."""
         if not (isinstance(test, ast.BoolOp) and inside(test, ast.NamedExpr)):
             variables = self._after_walrus(test, variables)
             return self.test(test, variables), variables
@@ -161,7 +165,10 @@ class ExpressionEvaluator:
         return variables
 
     def _inner_condition(self, test: ast.expr, variables: Variables) -> tuple[Term, Variables]:
-        """Evaluate a condition within an expression. Its new variables end with that, so they must hide no others."""
+        """Evaluate a condition inside an expression, and return its truth and the variables after any `:=`.
+
+        The interpreter discards these variables after the expression, so their names must be bound nowhere else.
+        """
         for each in inside(test, ast.NamedExpr):
             if bindings(definition_of(self.function)).count(each.target.id) > 1:
                 raise UnsupportedError(f"`:=` within an expression, to a name with another value ({each.target.id})")
@@ -245,7 +252,7 @@ class ExpressionEvaluator:
     def _conditional(self, node: ast.IfExp, variables: Variables) -> Value:
         holds, inner = self._inner_condition(node.test, variables)
         value = branch(holds, lambda: self.value(node.body, inner), lambda: self.value(node.orelse, inner), self.forks)
-        return eager(value) if inside(node.test, ast.NamedExpr) else value  # the next round may assign the name again
+        return eager(value) if inside(node.test, ast.NamedExpr) else value  # a later iteration may rebind the name
 
     def _call(self, node: ast.Call, variables: Variables) -> Value:
         function = self.value(node.func, variables)

@@ -40,13 +40,13 @@ from raftproof.prove.interpreter.values import (
 )
 
 MUTATORS = {"append": list, "extend": list, "add": set, "update": set}
-"""The methods that change an object, with its class."""
+"""The supported methods that mutate an object, each with the class that it belongs to."""
 
 COUNTING_STEPS = {(ast.Lt, ast.Add): 1, (ast.LtE, ast.Add): 1, (ast.Gt, ast.Sub): -1, (ast.GtE, ast.Sub): -1}
 
 
 def extended_variable(statement: ast.AST) -> ast.Name | None:
-    """Return the variable to which a statement adds something."""
+    """Return the variable that a statement extends with `+=`, `|=` or one of MUTATORS, or None if there is none."""
     match statement:
         case ast.AugAssign(target=ast.Name() as variable, op=ast.Add() | ast.BitOr()):
             return variable
@@ -68,7 +68,7 @@ def uses(node: ast.AST, name: str) -> list[ast.Name]:
 
 
 def measured_names(conditions: Iterable[ast.If]) -> list[ast.Name]:
-    """Return the uses of variables in conditions that only ask for their truth or their length."""
+    """Return the uses of variables in `if` conditions that test only the variable's truth or its length."""
     tested = [each.test for each in conditions]
     for each in tested:  # grows meanwhile
         match each:
@@ -83,7 +83,7 @@ def measured_names(conditions: Iterable[ast.If]) -> list[ast.Name]:
 
 @cache
 def size_reads(loop: ast.For) -> list[ast.Name]:
-    """Return the places at which a round measures a list that it appends to. It gets to each of them at most once."""
+    """Return the places where a loop tests the size of a list that it appends to. Each runs at most once per round."""
     repeated = [
         each for inner in inside(loop, ast.For, ast.While) if inner is not loop for each in inside(inner, ast.If)
     ]
@@ -93,7 +93,7 @@ def size_reads(loop: ast.For) -> list[ast.Name]:
 
 
 def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
-    """Return a list for each of the `size_reads` in each round. A proof must succeed for every length."""
+    """Return a part that gives each of the `size_reads`, in each round, a list of arbitrary length to measure."""
 
     def lists(_: Term) -> RecordValue:
         reads = [use for use in size_reads(loop) if use.id in collected]
@@ -104,7 +104,7 @@ def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
 
 @cache
 def accumulators(loop: ast.For) -> list[str]:
-    """Return the variables that a loop only adds to, apart from `size_reads`."""
+    """Return the variables that a loop only extends, and never reads except in `size_reads`."""
     extended = list(filter(None, map(extended_variable, inside(loop, ast.stmt))))
     captured = {each.name for each in inside(loop, *NAMING_NODES)}
     names = dict.fromkeys(variable.id for variable in extended)
@@ -115,7 +115,11 @@ def accumulators(loop: ast.For) -> list[str]:
 
 @cache
 def is_unshared(function: Function, name: str) -> bool:
-    """Return whether a function creates a list or a set, changes it, and only then uses or returns it."""
+    """Return whether the list or set in the variable `name` has no alias while the function mutates it.
+
+    The function must create the object itself. Until the last mutation, it may otherwise only test the object's size or
+    use the object in a `return` statement.
+    """
     changes = [each for each in inside(function, ast.stmt) if changed_variable(each) in uses(function, name)]
     loops = [loop for loop in inside(function, ast.For, ast.While) if set(changes) & set(inside(loop, ast.stmt))]
     last_line = max((each.end_lineno or 0 for each in (*changes, *loops)), default=0)
@@ -156,7 +160,7 @@ def emptied(value: Value) -> Value:
 
 
 def accumulated(start: Value, rounds: ItemRange) -> Value:
-    """Return an accumulator after some rounds. Each item of `rounds` is what one round has added."""
+    """Return an accumulator's value after a loop, given its `start` value and what each of the `rounds` has added."""
     added = rounds.item
     if kind(added) != kind(start):
         raise UnsupportedError("a loop that changes the type of a variable")
@@ -172,7 +176,7 @@ def accumulated(start: Value, rounds: ItemRange) -> Value:
 
 
 def without_needless_filter(part: ItemRange) -> ItemRange:
-    """Drop a filter that keeps all items. It must stay if it hides a range of negative length: see `ItemRange`."""
+    """Drop a part's filter if it provably keeps all items, unless `low` may exceed `high` (see `ItemRange`)."""
     if part.low is None:
         return part
     whole = replace(part, keep=True)
@@ -181,7 +185,7 @@ def without_needless_filter(part: ItemRange) -> ItemRange:
 
 
 def last_assigned(start: Value, rounds: ItemRange) -> Value:
-    """Return a variable after some rounds. Each item of `rounds` is its value after one round."""
+    """Return the value from the last of the `rounds` that assigns a variable, or `start` if no round assigns it."""
     if rounds.order == UNORDERED:
         raise UnsupportedError("a result that depends on the order of a set")
     assigned = [case for case in cases(rounds.item) if case.value is not UNASSIGNED]
@@ -193,7 +197,7 @@ def last_assigned(start: Value, rounds: ItemRange) -> Value:
 
 
 def running_names(loop: ast.For, variables: dict[Any, Value]) -> list[str]:
-    """Return the numbers that a loop computes from their own last value, other than its accumulators."""
+    """Return the integer variables, other than accumulators, that a loop computes from their own previous value."""
     names = [name.id for each in inside(loop, ast.AugAssign) for name in inside(each.target, ast.Name)]
     for each in inside(loop, ast.Assign):
         names += [name.id for name in each.targets if isinstance(name, ast.Name) and uses(each.value, name.id)]
@@ -202,7 +206,7 @@ def running_names(loop: ast.For, variables: dict[Any, Value]) -> list[str]:
 
 
 class RunningNumber:
-    """A number that each round computes from the round before. A proof must succeed for all its values."""
+    """An integer that each round computes from its previous value. Proofs treat it as arbitrary in every round."""
 
     def __init__(self, part: ItemRange, start: Term) -> None:
         if not Items([part]).is_dense:
@@ -218,7 +222,7 @@ class RunningNumber:
         return substitute(self._value, self._x, x)
 
     def after_rounds(self, rounds: ItemRange, stop: Choice) -> Term:
-        """Return the number before the round `stop`, or after the last. Each item of `rounds` is one round's result."""
+        """Return the value before the round `stop`, or else after the last round. `rounds` holds their results."""
         if kind(rounds.item) is not int:
             raise UnsupportedError("a loop that changes the type of a variable")
         follows = for_all(lambda x: implies(rounds.has(x), self.before_round(x + self._step) == rounds.at(x)))
@@ -227,7 +231,7 @@ class RunningNumber:
 
 
 def assigned_value(name: str, value: Value) -> Value:
-    """Return the value of a variable that is read."""
+    """Return a variable's value for a read. The read is unsupported wherever the variable may be UNASSIGNED."""
 
     def checked(each: Value) -> Value:
         if each is UNASSIGNED:
@@ -249,7 +253,7 @@ def assigned_names(loop: ast.For) -> frozenset[str]:
 
 @cache
 def names_read_outside(function: Function, loop: ast.For) -> frozenset[str]:
-    """Return the variables that a function may read after a round of a loop."""
+    """Return the variables that a function reads outside a loop's body, whose values must thus survive the loop."""
     within = {name for statement in loop.body for name in inside(statement, ast.Name)}
     own = {name for each in inside(function, ast.GeneratorExp, ast.ListComp, ast.SetComp) for name in own_names(each)}
     names = [each for each in inside(function, ast.Name) if each not in within and each not in own]
@@ -264,9 +268,9 @@ def own_names(node: ast.GeneratorExp | ast.ListComp | ast.SetComp) -> list[ast.N
 
 
 class Counting(NamedTuple):
-    """`while counter < end and test: body; counter += 1` as a `for` loop, whose body begins with the test.
+    """The loop `while counter < end and test: body; counter += 1`, rewritten as a `for` loop that starts with the test.
 
-    `step` is -1 for the same loop with > and -=. `reaches_end` is true for <= and >=.
+    `step` is 1, or -1 for a loop that counts down with > and -=. `reaches_end` is true for <= and >=.
     """
 
     loop: ast.For
@@ -278,7 +282,7 @@ class Counting(NamedTuple):
 
 @cache
 def counting(loop: ast.While) -> Counting:
-    """Return a `while` loop as one that counts. Raises UnsupportedError for all others, which may never end."""
+    """Rewrite a counting `while` loop as a `for` loop. Raises UnsupportedError for other loops, which may never end."""
     is_conjunction = isinstance(loop.test, ast.BoolOp) and isinstance(loop.test.op, ast.And)
     bound, *tests = loop.test.values if is_conjunction else [loop.test]  # type: ignore[attr-defined]
     *body, last = loop.body

@@ -48,7 +48,7 @@ from raftproof.prove.interpreter.values import (
 )
 
 MAX_BITS = 4096
-"""The greatest exponent, and the greatest shift."""
+"""The greatest supported exponent of `**`, and the greatest supported shift of `<<` and `>>`."""
 
 # Equality
 
@@ -77,7 +77,7 @@ def equal(a: Value, b: Value) -> Term:
 
 
 def comparable(value: Value) -> Value:
-    """Return a value as == sees it: a named tuple is a tuple."""
+    """Return a value in the form in which == compares it, so that a named tuple becomes a plain tuple."""
     if isinstance(value, RecordValue) and issubclass(value.cls, tuple):
         return as_sequence(value)
     is_struct = isinstance(value, RecordValue) and issubclass(value.cls, msgspec.Struct)
@@ -108,7 +108,7 @@ def equal_items(a: Items, b: Items) -> Term:
 
 
 def equals_sorted(items: Items, result: Items) -> Term:
-    """Compare with a result of `sorted`. A sequence equals its own one if its neighbours are in order."""
+    """Return `items == result` for a result of `sorted`. For `x == sorted(x)`, it suffices to compare neighbours."""
     whole = by_position(items)
     unsorted = Items([replace(result.parts[0], order=ASCENDING)])
     if not (unsorted.is_dense and path.knows(equal_items(Items([whole]), unsorted))):
@@ -142,7 +142,7 @@ def identical(a: Value, b: Value) -> Term:
 # Sets
 
 HASHING_CLASSES: tuple[type, ...] = (set, frozenset, dict, type({}.items()))
-"""The containers for which `in` needs a hash."""
+"""The containers for which `item in container` hashes the item."""
 
 
 def contains(container: Value, item: Value) -> Term:
@@ -163,7 +163,7 @@ def contains(container: Value, item: Value) -> Term:
 
 
 def integer(value: Value) -> Term:
-    """Return a value that must be an int. A bool is refused: it would come out of a set or a maximum as a bool."""
+    """Return a value that must be an int. A bool is unsupported, because a set or `max` would return it as a bool."""
     if isinstance(value, Union):
         return split(value, integer)
     if kind(value) is bool:
@@ -244,7 +244,7 @@ def computed(sign: ast.operator, a: Value, b: Value) -> Value:
         case ast.Add(), Items(), Items() if a.cls is b.cls and a.cls in (tuple, list):
             return Items(a.parts + b.parts, a.cls)
         case ast.Mult(), Items(parts=[part]), _ if a.is_explicit and a.cls in (tuple, list):
-            path.raises_unless(number(b) >= -sys.maxsize, "OverflowError")  # too many items are a lack of memory
+            path.raises_unless(number(b) >= -sys.maxsize, "OverflowError")  # running out of memory is not modelled
             return Items([ranged(0, greater(number(b), 0), lambda _: part.item)], a.cls)
     return arithmetic(sign, number(a), simplified(number(b)))
 

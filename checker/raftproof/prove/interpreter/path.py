@@ -34,7 +34,7 @@ from raftproof.prove.queries import answer_of
 from raftproof.prove.smtlib import is_recording, record
 
 QUESTION_RLIMIT = 25_000
-"""The limit for a question whose answer only makes terms simpler, or saves a path."""
+"""The resource limit for an optional query, whose answer only simplifies a term or prunes an impossible path."""
 
 GOAL_RLIMIT = 250_000
 """The limit for the first attempt at a goal."""
@@ -47,18 +47,18 @@ ATTEMPTS: tuple[dict[str, Any], ...] = (
     {"rlimit": 4_000_000, "random_seed": 2_000, "relevancy": 0},
     {"rlimit": 4_000_000, "random_seed": 3_000, "mbqi": True},
 )
-"""The options of further attempts at a goal, each with a new solver. The work for one goal varies tenfold by chance."""
+"""The solver options for each retry of a goal, in a new solver. The work for one goal varies tenfold by chance."""
 
 MIN_ATTEMPTS = 4
-"""More attempts follow only if the solver has reached its limit. With most false goals, it gives up before that."""
+"""After this many ATTEMPTS, retries stop once Z3 gives up before its resource limit, as it does on most false goals."""
 
 MAX_PATHS = 1_000
 MAX_STATEMENTS = 50_000
-"""The most paths of one exploration, and the most statements that one path executes."""
+"""The limits on the number of paths in one exploration, and on the number of statements that one path executes."""
 
 
 class Effort(enum.IntEnum):
-    """How hard the solver tries: with QUESTION_RLIMIT, with GOAL_RLIMIT, or then also with ATTEMPTS."""
+    """How hard the solver tries: up to QUESTION_RLIMIT, up to GOAL_RLIMIT, or up to GOAL_RLIMIT and then ATTEMPTS."""
 
     QUESTION = enum.auto()
     QUICK = enum.auto()
@@ -77,10 +77,10 @@ GoalKind = Literal["condition", "property", "exception", "support"]
 
 
 class Goal(NamedTuple):
-    """A formula that is not proved.
+    """An open goal: a formula that was required on the current path, but that the solver has not proved.
 
-    It is a "condition" that the caller's proof needs, or a "property" that the caller promises. Or it says that no
-    "exception" is raised, or that the code is within the "support" of the interpreter.
+    `kind` says what the formula claims: a "condition" that the caller's proof needs, a "property" that the caller
+    promises, that no "exception" is raised, or that the code stays within the interpreter's "support".
     """
 
     kind: GoalKind
@@ -90,14 +90,14 @@ class Goal(NamedTuple):
 
 
 class SymbolDefinition(NamedTuple):
-    """The meaning of a new symbol. Proofs do without `example_laws`, which are too costly for them."""
+    """The axioms (`laws`) of a new symbol. `example_laws` are too costly for proofs, so only examples use them."""
 
     laws: Sequence[Term]
     example_laws: Sequence[Term] = ()
 
 
 class UnsupportedError(Exception):
-    """The code is outside the part of Python that is modelled. The text names the construct."""
+    """The code uses a Python construct that the interpreter does not model. The message names the construct."""
 
     def __init__(self, construct: str) -> None:
         super().__init__(construct)
@@ -113,7 +113,7 @@ class TooComplexError(Exception):
 
 
 class NoValueError(Exception):
-    """This branch has no value, because the code raises there. A goal says that it is never taken."""
+    """The current branch has no value, because the code raises there. A goal requires the branch to be unreachable."""
 
 
 def larger_sets_have_other_members() -> Term:
@@ -129,13 +129,16 @@ SYMBOL = re.compile(r"\w+!\d+")
 
 
 class Path:
-    """The current path.
+    """The state of the symbolic execution on the current path.
+
+    A condition in the code either *forks* the path, so that each outcome is explored separately, or is *merged*: both
+    branches are executed, each under a *guard*, and their values are combined.
 
     Attributes:
         facts: The assumptions, and the conditions of the forks so far.
-        definitions: By symbol. A query gets only those that it mentions, also indirectly.
-        guards: The conditions of the enclosing branches that are merged, not forked.
-        binders: The variables of the enclosing loops. Each stands for any round.
+        definitions: The axioms of each defined symbol. A query gets only those of the symbols that it depends on.
+        guards: The conditions of the enclosing merged branches.
+        binders: The variables of the enclosing loops and quantifiers. Each stands for an arbitrary iteration.
         goals: The open goals. The path is proved if it ends without any.
     """
 
@@ -170,9 +173,9 @@ class Path:
     # Forks
 
     def explore(self, run: Callable[[], object]) -> Iterator[None]:
-        """Call `run` once for each path; yield after each, while it is current. Its open goals are in `goals`.
+        """Call `run` once for each path, and then yield, so that the caller can inspect that path's open `goals`.
 
-        A later path repeats the execution from the start, with the solver's answers remembered.
+        Each path repeats the execution from the start. The solver's answers are cached, so the repetition is cheap.
         """
         for cache in (self._answers, self._symbols, self.plain_classes, SIMPLIFIED):
             cache.clear()
@@ -193,7 +196,7 @@ class Path:
         return not self.guards and not self.binders
 
     def fork(self, condition: Term) -> bool:
-        """Return the truth of a condition on this path. If both are possible, a later path takes the other."""
+        """Return the truth of a condition on this path. If it can be true or false, a later path explores False."""
         side = self.settled(condition)
         if not isinstance(side, bool):
             if not self.may_fork:
@@ -211,14 +214,17 @@ class Path:
         return bool(side)
 
     def attempt(self, guard: Term, compute: Callable[[], Any]) -> list[Any]:
-        """Return a list of the value under a guard; an empty list if the code raises, or is never executed."""
+        """Return `[compute()]`, evaluated under a guard, or `[]` if the code raises or is unsupported there.
+
+        In the second case, either the guard is proved impossible or an open goal is recorded.
+        """
         place = self.place
         goal_count = len(self.goals)
         with self.under(guard):
             try:
                 return [compute()]
             except NoValueError:
-                # The error may come from under a further guard. The rest of `compute` was skipped all the same.
+                # The rest of `compute` was skipped, even if the error arose under a narrower guard than this one.
                 if len(self.goals) == goal_count:
                     self.require("a value that has no meaning here", False, "support")
             except UnsupportedError as error:
@@ -259,24 +265,25 @@ class Path:
         return f"{stem}!{self.name_count}"
 
     def names_since(self, name_count: int) -> range:
-        """Return the numbers of the symbols that are new since an earlier `name_count`."""
+        """Return the serial numbers of the symbols that were created since `self.name_count` had the given value."""
         return range(name_count + 1, self.name_count + 1)
 
     def depends_on(self, formulas: Sequence[Term], names: range) -> bool:
-        """Return whether some formulas, or the definitions that they need, have a symbol with one of these numbers."""
+        """Return whether the formulas, or the definitions they need, use a symbol with a serial number in `names`."""
         needed = (*formulas, *self._laws_for(formulas, set()))
         return any(int(name.partition("!")[2]) in names for each in needed for name in self._symbols[each.get_id()][0])
 
     def unknown(self, stem: str, sort: Any = INT) -> Term:
-        """Return an arbitrary value: another one in each round of the enclosing loops."""
+        """Return a new unconstrained value, which may differ in each iteration of the enclosing loops."""
         return z3.Function(self.name(stem), *[INT] * len(self.binders), sort)(*self.binders)
 
     def define(
         self, stem: str, sort: Any, variable: Term, terms: Iterable[Term], meaning: Callable[[Term], SymbolDefinition]
     ) -> Term:
-        """Return a symbol for a value that depends only on some terms, in which `variable` is bound.
+        """Return a symbol that is defined by the axioms `meaning(symbol)`, and depends only on `terms`.
 
-        A value that satisfies the laws must exist in every state, also where the guards are false.
+        `variable` is a bound variable in `terms`, and calls with the same stem and terms return the same symbol. For
+        soundness, some value must satisfy the axioms in every state, even where the current guards are false.
         """
         parts = [as_z3(substitute(term, variable, HOLE)) for term in terms]
         key = (stem, *(part.get_id() for part in parts))
@@ -293,7 +300,7 @@ class Path:
         return self._defined[key][0]
 
     def describe_for_examples(self, law: Term) -> None:
-        """Give an unknown value its exact meaning, in examples only."""
+        """Record a fact that gives an unknown value its exact meaning. Examples use the fact, but proofs do not."""
         closed = z3.ForAll(self.binders, as_z3(law)) if self.binders else as_z3(law)
         self.definitions[self.name("description")] = SymbolDefinition([], [closed])
 
@@ -305,20 +312,23 @@ class Path:
     # Goals
 
     def require(self, name: str, claim: Term, kind: GoalKind = "condition") -> None:
-        """Prove a claim here, or add it to the open goals."""
+        """Try to prove a claim under the current guards, and add the claim to the open goals if the attempt fails."""
         if simplified(claim) is not True and not self._proves_in_parts(claim):
             self.goals.append(Goal(kind, name, as_z3(implies(all_of(*self.guards), claim)), self.place))
 
     @contextmanager
     def properties(self) -> Iterator[None]:
-        """Require properties, not conditions. After an open goal they remain conditions: they may rely on that one."""
+        """Report the conditions that fail within this block as goals of the kind "property".
+
+        If a goal is already open, they remain conditions, because they may fail only as a result of that goal.
+        """
         is_first = not self.goals
         yield
         if is_first:
             self.goals = [goal._replace(kind="property") if goal.kind == "condition" else goal for goal in self.goals]
 
     def _proves_in_parts(self, claim: Term) -> bool:
-        """Prove a conjunction at once if that is easy, else one operand after the other."""
+        """Return whether a claim is proved. A conjunction that is not proved quickly is split into its conjuncts."""
         if self.goals:  # the path has failed already
             return self.proves(claim, Effort.QUICK)
         if not z3.is_and(claim):
@@ -326,7 +336,7 @@ class Path:
         return self.proves(claim, Effort.QUICK) or all(map(self._proves_in_parts, claim.children()))
 
     def raises_unless(self, claim: Term, error: str) -> None:
-        """Require that Python does not raise an error here."""
+        """Require `claim`, because Python would raise the exception named `error` here if the claim were false."""
         self.require(error, claim, "exception")
         if claim is False:
             raise NoValueError
@@ -336,12 +346,12 @@ class Path:
         raise NoValueError
 
     def knows(self, claim: Term) -> bool:
-        """Return whether a claim is easily proved here."""
+        """Return whether a claim is proved with little effort. False does not mean that the claim is false."""
         simple = simplified(claim)
         return simple if isinstance(simple, bool) else self.proves(claim, Effort.QUESTION)
 
     def settled(self, condition: Term) -> Term:
-        """Return the truth of a condition if it is known, else the condition."""
+        """Return True or False if a cheap query decides the condition, and otherwise return the condition itself."""
         if self.knows(negation(condition)):
             return False
         return True if self.knows(condition) else condition
@@ -354,14 +364,14 @@ class Path:
         return made
 
     def set_aside(self, *stems: str) -> None:
-        """From now on, first try without the definitions of these kinds of symbols. That only affects speed."""
+        """For speed, first try later goals without the definitions of the existing symbols with these name stems."""
         self._solver = self.solver()
         self._asserted: list[Term] = []
         self._asserted_facts = 0
         self._asserted_symbols = {symbol for symbol in self.definitions if symbol.partition("!")[0] in stems}
 
     def forget(self, stem: str) -> None:
-        """From now on, prove without the definitions of a kind of symbols. Examples still have them."""
+        """Omit the definitions of existing symbols with this name stem from all later proofs, but not from examples."""
         for symbol, (laws, example_laws) in self.definitions.items():
             if symbol.partition("!")[0] == stem:
                 self.definitions[symbol] = SymbolDefinition([], [*laws, *example_laws])
@@ -384,7 +394,7 @@ class Path:
         query = [*self._laws_for([denial], set(self._asserted_symbols)), denial]
         self._solver.set(rlimit=QUESTION_RLIMIT if effort is Effort.QUESTION else GOAL_RLIMIT)
         self._solver.push()
-        # The axiom has an instance for each pair of sets. Most goals are not about sizes, and do without it at first.
+        # AXIOM is instantiated for each pair of sets, so the first attempt omits it unless the goal is about sizes.
         is_about_sizes = any(symbol.startswith("size!") for symbol in self._symbols[denial.get_id()][0])
         is_unsat = self._check(self._solver, [*query, AXIOM] if is_about_sizes else query, self._asserted)
         self._solver.pop()
@@ -406,7 +416,7 @@ class Path:
         return bool(answer_of(solver, assertions=(*already_asserted, *formulas)) == z3.unsat)
 
     def _laws_for(self, formulas: Iterable[Term], given: set[str]) -> list[Term]:
-        """Return the laws of the symbols that formulas need, except the `given` ones; add the symbols to these."""
+        """Return the axioms of all symbols that the formulas depend on, except those in `given`, and extend `given`."""
         laws: list[Term] = []
         pending = list(formulas)
         for formula in pending:  # grows meanwhile
@@ -426,7 +436,7 @@ def assert_all(solver: Any, formulas: Iterable[Term]) -> None:
 
 
 def record_simplifications() -> None:
-    """Export each result of Z3's simplifier as a query, because it decides many goals before the solver sees them."""
+    """Export each result of Z3's simplifier as a query, because the simplifier alone decides many goals."""
     if is_recording():
         for term, simple in SIMPLIFIED.values():
             if not is_same(term, simple):
@@ -444,25 +454,27 @@ def for_all(claim: Callable[[Term], Term]) -> Term:
 
 
 class Choice(NamedTuple):
-    """Whether there is something to choose; if so, the chosen value."""
+    """The result of a search: `value` is meaningful only where the formula `is_found` is true."""
 
     is_found: Term
     value: Any
 
 
 def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False, likely: Sequence[Term] = ()) -> Choice:
-    """Return an integer x that satisfies a condition, with the greatest key. With a key, they must be finitely many.
+    """Choose an integer `x` that satisfies `condition` and maximizes `key`; return whether one exists, and its value.
 
-    This is the meaning of any, all, in, min, max, next, == on tuples, and of a loop that searches. Equal conditions
-    give the same choice; with `is_new`, it is independent of all others, also of those in other rounds. `likely` are
-    values of x that the solver should try.
+    If a key is given, only finitely many x may satisfy the condition, so that a maximum exists. This function models
+    any, all, in, min, max, next, == on tuples, and loops that search.
+
+    Equal conditions give the same choice, unless `is_new` makes the choice independent of all others, including those
+    in other iterations of a loop. `likely` lists values of x that the solver should try.
     """
     if simplified(condition) is False:
         return Choice(False, 0)
 
     def meaning(chosen: Term) -> SymbolDefinition:
         law = as_z3(implies(condition, all_of(substitute(condition, x, chosen), substitute(key, x, chosen) >= key)))
-        # The solver would not think of the instance for the round before the first one.
+        # When the least x is chosen, the solver needs the instance for x - 1, but would not find it by itself.
         hints = [substitute(law, x, chosen - 1)] if is_same(key, -x) else []
         return SymbolDefinition([z3.ForAll([x], law), *hints, *(substitute(law, x, each) for each in likely)])
 

@@ -50,14 +50,14 @@ from raftproof.prove.interpreter.values import (
 )
 
 MAX_SUMMED_ITEMS = 8
-"""Examples know the value of a sum with at most this number of items."""
+"""In examples, a sum has its exact value only if its range has at most this many items."""
 
 MEMBERS_BELOW = z3.Function("members_below", FINITE_SET, INT, INT)
 MEMBER_AT = z3.Function("member_at", FINITE_SET, INT, INT)
-"""The number of members of a set that are less than x, and its inverse: the k-th member, from 0."""
+"""MEMBERS_BELOW(s, x) counts the members of s below x. Its inverse MEMBER_AT(s, k) is the k-th member of s, from 0."""
 
 MEMBER_COUNT = z3.Function("member_count", FINITE_SET, INT)
-"""The same as CARDINALITY, but the solver does not compare it with that of every other set."""
+"""The size of a set, like CARDINALITY, but without triggering the costly axiom that compares all pairs of sets."""
 
 
 def truth(value: Value) -> Term:
@@ -96,10 +96,10 @@ def greater(a: Term, b: Term) -> Term:
 
 
 def choose_in(part: ItemRange, direction: Term = 0) -> Choice:
-    """Return the x of some item; with the `direction` x or -x, of the one where that is greatest.
+    """Choose the x of some item of a part. With `direction` x or -x, choose the greatest or the least such x.
 
-    A loop over `range(n)` reaches the items of another sequence at x + d. The solver finds no instances of a law about
-    f(x + d), so the choice is then one of x + d.
+    A loop over `range(n)` may read another sequence at x + d. The solver cannot instantiate an axiom about f(x + d), so
+    in that case this function chooses the value of x + d, and subtracts d afterwards.
     """
     shift = shift_of(part.x, part.keep) if type(part.low) is int else 0
     if is_same(shift, 0):
@@ -115,7 +115,7 @@ def exists(value: Value, test: Callable[[Value], Term]) -> Term:
 
 
 def best(part: ItemRange, key: Term) -> Choice:
-    """Return the item with the greatest key, a term in `part.x`."""
+    """Choose the item of a part that has the greatest `key`, which is a term in the variable `part.x`."""
     if part.is_single:
         return Choice(part.keep, part.item)
     is_found, x = choose(part.x, part.has(part.x), key)
@@ -123,7 +123,7 @@ def best(part: ItemRange, key: Term) -> Choice:
 
 
 def first_position(part: ItemRange) -> Choice:
-    """Return the x of the first item. For a set, it is any x: the proof must then succeed for every order."""
+    """Choose the x of a part's first item. For a set, any x may be chosen, so that a proof covers every order."""
     if part.order == UNORDERED:
         return choose(part.x, part.has(part.x), is_new=True)
     return choose_in(part, -part.x if part.order == ASCENDING else part.x)
@@ -157,7 +157,7 @@ def before(part: ItemRange, stop: Choice) -> ItemRange:
 
 
 def offset(part: ItemRange) -> Term | None:
-    """Return d if the items are x + d."""
+    """Return d if the item at each x is x + d, where d does not depend on x. Otherwise return None."""
     if part.is_single or isinstance(part.item, Union) or kind(part.item) is not int:
         return None
     difference = simplified(part.item - part.x)
@@ -179,7 +179,7 @@ def name_of(members: Set) -> Term:
 
 
 def cardinality(members: Set) -> Term:
-    """Return the size of a set. A proof only knows that it is 0 for the empty set alone, and `path.AXIOM`."""
+    """Return the size of a set. Proofs know only that it is natural, is 0 just for the empty set, and obeys AXIOM."""
 
     def meaning(size: Term) -> SymbolDefinition:
         name = name_of(members)
@@ -215,7 +215,7 @@ def length(value: Value) -> Term:
 
 
 def total(part: ItemRange) -> Term:
-    """Return the sum of the items. Unless it counts items, a proof must succeed for every sum."""
+    """Return the sum of a part's items. Proofs treat the sum as arbitrary, unless the items are bools or a constant."""
     if not isinstance(part.item, Union) and kind(part.item) is bool:
         return count_true(part)
     item = number(part.item)
@@ -235,7 +235,7 @@ def total(part: ItemRange) -> Term:
 
 
 def count_true(part: ItemRange) -> Term:
-    """Return the number of true items. A proof also knows whether these are all items."""
+    """Return the number of true items. For an unfiltered range, proofs also know whether all items are true."""
     counted = count(replace(part, keep=all_of(part.keep, part.item)))
     if not part.is_full_range:
         return counted
@@ -252,7 +252,7 @@ def count_true(part: ItemRange) -> Term:
 
 
 def ordered_name(part: ItemRange) -> Term:
-    """Return the set of all x of a part, with the laws of MEMBERS_BELOW and MEMBER_AT."""
+    """Return a Z3 term for the set of all x of a part, with the axioms of MEMBERS_BELOW and MEMBER_AT for that set."""
     if part.order == UNORDERED:
         raise UnsupportedError("a result that depends on the order of a set")
     members = set_of(part.has)
@@ -268,7 +268,7 @@ def ordered_name(part: ItemRange) -> Term:
         return SymbolDefinition(
             [
                 all_of(name == name_of(members), size >= 0),
-                z3.ForAll([x], all_of(below_x >= 0, up_to_x <= size)),  # no pattern: it also counts for any member
+                z3.ForAll([x], all_of(below_x >= 0, up_to_x <= size)),  # no pattern, so members trigger it too
                 z3.ForAll([x, y], implies(x < y, up_to_x <= below_y), patterns=[z3.MultiPattern(below_x, below_y)]),
                 z3.ForAll([x], as_z3(implies(all_of(x >= 0, x < size), is_inverse)), patterns=[member]),
             ],
@@ -283,7 +283,7 @@ def position_count(part: ItemRange) -> Term:
 
 
 def in_order(part: ItemRange, position: Term) -> Term:
-    """Convert between a position in a part, and the one in its ascending order."""
+    """Convert a position in a part to the position of the same item in ascending order of x, or the reverse."""
     return position_count(part) - 1 - position if part.order == DESCENDING else position
 
 
@@ -347,7 +347,10 @@ def with_item(items: Items, index: Term, item: Value) -> Items:
 
 
 def ranked(part: ItemRange, rank: Term) -> Term:
-    """Return `sorted(part, reverse=True)[rank]`: more than `rank` items are at least as great, and no more greater."""
+    """Return `sorted(part, reverse=True)[rank]`.
+
+    The result is defined by counting: more than `rank` items are at least as great, and at most `rank` are greater.
+    """
 
     def meaning(chosen: Term) -> SymbolDefinition:
         value = part.at(chosen)
@@ -383,7 +386,7 @@ def sliced(items: Items, start: Term | None, stop: Term | None) -> Items:
 
 
 def filtered_slice(items: Items, start: Term | None, stop: Term | None) -> Iterator[ItemRange]:
-    """Yield the parts of a slice. It is one more filter, so that x keeps its meaning."""
+    """Yield the parts of a slice of a filtered sequence. The slice becomes another filter, so x keeps its meaning."""
 
     def is_before(position: Term, index: Term) -> Term:
         return position < if_else(path.settled(index < 0), index + length(items), index)

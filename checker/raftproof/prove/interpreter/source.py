@@ -21,7 +21,7 @@ from raftproof.prove.interpreter.path import SourceLine, UnsupportedError, path
 Function = ast.FunctionDef | ast.Lambda
 
 NAMING_NODES = (ast.FunctionDef, ast.MatchAs, ast.MatchStar)
-"""They give a value to their `name`, which is no `ast.Name`."""
+"""The syntax nodes that bind a variable through a string attribute `name`, instead of through an `ast.Name`."""
 
 METACLASSES = (type, enum.EnumType, type(msgspec.Struct))
 BUILT_IN_BASES = (object, tuple, enum.Enum, *msgspec.Struct.__mro__)
@@ -47,7 +47,7 @@ REFUSED_STATEMENTS = {
     ast.With: "with",
     ast.AsyncFunctionDef: "async def",
 }
-"""They change which names are local, even where they are never executed."""
+"""The statements that are refused even in dead code, because they can change which names are local."""
 
 
 class SourceFile(NamedTuple):
@@ -59,7 +59,7 @@ class SourceFile(NamedTuple):
 
 @cache
 def inside(node: ast.AST, *kinds: type) -> list[Any]:
-    """Return the nodes of some kinds in a tree, its root included."""
+    """Return all nodes of the given classes in a syntax tree, including its root."""
     return [each for each in ast.walk(node) if isinstance(each, kinds)]
 
 
@@ -83,7 +83,7 @@ def source_file(name: str) -> SourceFile:
 
 
 class ChosenOwners(ast.NodeTransformer):
-    """Rewrites the statement `(a if c else b).append(x)` as an `if`, so that each change names its variable."""
+    """Rewrites `(a if c else b).append(x)` as an `if` statement, so that each `append` is called on a variable."""
 
     def visit_Expr(self, node: ast.Expr) -> ast.stmt:
         match node.value:
@@ -129,12 +129,12 @@ def names_in(node: ast.AST) -> Iterator[str]:
 
 @cache
 def bound_names(node: ast.AST) -> frozenset[str]:
-    """Return the names that get a value anywhere within a node."""
+    """Return the names that are bound anywhere within a node, for example by an assignment or as a parameter."""
     return frozenset(bindings(node))
 
 
 def bindings(node: ast.AST) -> list[str]:
-    """Return the name at each place within a node that gives it a value."""
+    """Return the names that are bound within a node, with one list item for each place that binds a name."""
     stored = [each.id for each in inside(node, ast.Name) if isinstance(each.ctx, ast.Store)]
     named = [each.name for each in inside(node, *NAMING_NODES) if each is not node]
     rests = [each.rest for each in inside(node, ast.MatchMapping)]
@@ -142,12 +142,12 @@ def bindings(node: ast.AST) -> list[str]:
 
 
 def binds(nodes: Iterable[ast.AST], name: str) -> bool:
-    """Return whether some statements or expressions give a value to a name."""
+    """Return whether any of the statements or expressions binds `name`."""
     return any(name in bound_names(node) or getattr(node, "name", None) == name for node in nodes)
 
 
 def global_value(names: Mapping[str, Any], name: str) -> Any:
-    """Return a global variable of a module, unless a function of the module assigns it."""
+    """Return a module's global variable. Raises UnsupportedError if it is undefined or declared `global` anywhere."""
     file = names.get("__file__") or ""
     if file.endswith(".py") and any(name in each.names for each in inside(source_file(file).tree, ast.Global)):
         raise UnsupportedError(f"a global variable that changes ({name})")
@@ -157,7 +157,7 @@ def global_value(names: Mapping[str, Any], name: str) -> Any:
 
 
 def is_constant(value: object) -> bool:
-    """Return whether a value is a class, a function or another object that stands for itself."""
+    """Return whether a value is a class, a function or another object that the interpreter uses without conversion."""
     if isinstance(value, enum.Enum):
         require_plain(type(value))
         return True
@@ -166,7 +166,7 @@ def is_constant(value: object) -> bool:
 
 
 def require_plain(cls: type) -> None:
-    """Raise UnsupportedError unless Python's own rules decide how instances are made, read and compared."""
+    """Raise UnsupportedError if a class customizes how its instances are created, read or compared."""
     if cls in path.plain_classes:
         return
     if type(cls) not in METACLASSES:
@@ -200,7 +200,7 @@ def generated_codes(named_tuple: type) -> list[CodeType | None]:
 
 
 def class_member(classes: tuple[type, ...], name: str) -> Any:
-    """Return the first attribute of a name that some classes have. Raises KeyError if there is none."""
+    """Return the attribute `name` of the first of `classes` that defines it. Raises KeyError if none defines it."""
     for cls in classes:
         if name in vars(cls):
             member = vars(cls)[name]

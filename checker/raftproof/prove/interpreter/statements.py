@@ -1,6 +1,6 @@
-"""Executes statements. Each passes its new variables to a continuation, so that `return` and `break` need no flag.
+"""Executes statements in continuation-passing style, so that `return` and `break` need no flag.
 
-An exception becomes the goal that its line is never reached.
+Each statement passes the new variables to its continuation. A `raise` becomes the goal that its line is unreachable.
 """
 
 import ast
@@ -72,7 +72,7 @@ class Frame(ExpressionEvaluator):
         return Items(yielded.parts, GeneratorType)
 
     def body(self, variables: Variables, result: Callable[[Value, Variables], Value]) -> Value:
-        """Return `result` of the returned value and the last variables."""
+        """Execute the function's body, and return `result(returned value, final variables)`."""
 
         def at_return(node: ast.expr | None, last: Variables) -> Value:
             return result(node and self.value(node, last), last)
@@ -158,7 +158,7 @@ class Frame(ExpressionEvaluator):
                 for annotation in filter(
                     None, [node.returns, *(each.annotation for each in inside(node.args, ast.arg))]
                 ):
-                    self.value(annotation, variables)  # CPython evaluates them
+                    self.value(annotation, variables)  # CPython evaluates annotations, which may raise
                 self.pinned |= captured_names(node)
                 return self.assign(ast.Name(name, ast.Store()), self.closure(node, variables), variables)
         raise UnsupportedError(f"`{ast.unparse(node).splitlines()[0]}`")
@@ -166,7 +166,7 @@ class Frame(ExpressionEvaluator):
     # Assignments
 
     def stored(self, node: ast.expr, variables: Variables) -> Value:
-        """Return the value of an expression that is still used after its statement has begun."""
+        """Return an expression's value for later use. If the value `is_lazy`, forbid assigning the names it reads."""
         value = self.value(node, variables)
         if captured_names(node) and is_lazy(value):
             self.pinned |= captured_names(node)
@@ -180,7 +180,7 @@ class Frame(ExpressionEvaluator):
         return {**variables, name: Items(old.parts + parts_of(new), list)}
 
     def changed(self, node: ast.stmt, name: str, cls: type, variables: Variables) -> Value:
-        """Return the list or the set that a statement changes."""
+        """Return the list or set that a statement mutates, after checking its class and that it has no alias."""
         old = self.load(name, variables)
         if kind(old) is not cls:
             raise UnsupportedError(f"`{ast.unparse(node)}`")
@@ -257,7 +257,7 @@ class Frame(ExpressionEvaluator):
     # Loops
 
     def count(self, counting: loops.Counting, variables: Variables, then: Next) -> Value:
-        self.value(counting.end, variables)  # CPython evaluates it in every round: it must not use up an iterator
+        self.value(counting.end, variables)  # evaluated twice, to refuse an end that consumes an iterator
         start = integer(self.load(counting.counter, variables))
         stop = number(self.value(counting.end, variables)) + counting.step * counting.reaches_end
         last = greater(start, stop) if counting.step > 0 else lesser(start, stop)
@@ -267,11 +267,12 @@ class Frame(ExpressionEvaluator):
     def loop(
         self, node: ast.For, parts: list[ItemRange], variables: Variables, then: Next, finish: Continuation
     ) -> Value:
-        """Execute the rounds for some parts; then `finish`, unless one exits."""
+        """Execute a loop over the items of `parts`, and then call `finish`, unless an iteration breaks or returns."""
         if not parts:
             return finish(variables)
         part = parts[0]
-        variables = {key: value for key, value in variables.items() if key not in loops.size_reads(node)}  # old ones
+        # Drop the arbitrary sizes that `any_rounds` has chosen earlier for this loop.
+        variables = {key: value for key, value in variables.items() if key not in loops.size_reads(node)}
 
         def rest(new: Variables) -> Value:
             return self.loop(node, parts[1:], new, then, finish)
@@ -288,7 +289,11 @@ class Frame(ExpressionEvaluator):
         return self.block(node.body, self.assign(node.target, item, variables), then)
 
     def any_rounds(self, node: ast.For, part: ItemRange, variables: Variables, then: Next, rest: Continuation) -> Value:
-        """Execute the rounds for a part of any length: all up to the first that exits together, then that one."""
+        """Execute a loop over a part of unknown length, as described in the module `loops`.
+
+        All iterations before the first `break` or `return` are summarized together. The iteration that exits is then
+        executed on its own. If no iteration exits, execution continues with `rest`.
+        """
         collected = [name for name in (*loops.accumulators(node), YIELDED) if name in variables]
         assigned = loops.assigned_names(node) - set(collected)
         start = variables | dict.fromkeys(assigned, UNASSIGNED)
@@ -296,7 +301,7 @@ class Frame(ExpressionEvaluator):
         self.require_unpinned(assigned, variables)
         running = {name: loops.RunningNumber(part, variables[name]) for name in loops.running_names(node, variables)}
         for use in loops.size_reads(node):
-            self.require_unshared(use.id)  # also if no round gets to the `append`
+            self.require_unshared(use.id)  # even if no iteration reaches the `append`
         sizes = loops.any_sizes(node, collected)
         kept = [*collected, *sorted(assigned & (loops.names_read_outside(self.node, node) | running.keys()))]
 
@@ -338,5 +343,5 @@ def never(_: Variables) -> Value:
 
 
 def is_used_up_at_once(argument: ast.expr, extended: str) -> bool:
-    """Return whether an argument is a generator expression that cannot see the variable to which it adds its items."""
+    """Return whether an argument is a generator expression that does not mention the variable that it extends."""
     return isinstance(argument, ast.GeneratorExp) and all(each.id != extended for each in inside(argument, ast.Name))

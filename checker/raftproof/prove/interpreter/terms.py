@@ -31,7 +31,7 @@ def as_z3(term: Term) -> Any:
 
 
 def is_same(one: Any, other: Any) -> bool:
-    """Return whether two values are equal by their form alone."""
+    """Return whether two values are syntactically identical, without asking the solver."""
     if isinstance(one, z3.ExprRef) and isinstance(other, z3.ExprRef):
         return bool(one.ast.value == other.ast.value)  # Z3 stores equal terms once
     return one is other or (type(one) is int and type(other) is int and one == other)
@@ -79,7 +79,7 @@ def if_else(condition: Term, then: Term, otherwise: Term) -> Term:
 
 
 def substitute(term: Term, variable: Term, value: Term) -> Term:
-    """Return a term with a value in place of a variable."""
+    """Return `term` with every occurrence of `variable` replaced by `value`."""
     if not isinstance(term, z3.ExprRef):
         return term
     value = as_z3(value)
@@ -92,12 +92,12 @@ def occurs(variable: Term, term: Term) -> bool:
 
 
 SIMPLIFIED: dict[int, tuple[Term, Term]] = {}
-"""Terms and their simple forms, by the id of the term. Z3 may simplify differently the next time, and an execution
-must build the same terms when it is repeated."""
+"""A cache of each term and its simplified form, by the term's id. Z3 may simplify a term differently the next time, but
+a repeated execution must build the same terms."""
 
 
 def shift_of(variable: Term, formula: Term) -> Term:
-    """Return d if the first function that a formula applies to a variable gets `variable + d`; otherwise 0."""
+    """Return d if the first uninterpreted function applied to `variable` in a formula gets `variable + d`, else 0."""
     waiting = [simplified(formula)]
     seen = set()
     for term in waiting:  # grows meanwhile
@@ -114,7 +114,7 @@ def shift_of(variable: Term, formula: Term) -> Term:
 
 
 def simplified(term: Term) -> Term:
-    """Return a simpler equal term; a Python constant if there is one."""
+    """Return an equivalent, simplified term, which is a Python int or bool if the term simplifies to a constant."""
     if not isinstance(term, z3.ExprRef):
         return term
     key = term.get_id()

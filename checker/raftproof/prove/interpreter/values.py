@@ -1,7 +1,7 @@
 """Symbolic Python values, and how the values of two branches are merged.
 
-An int or a bool is a `Term`. None, text, classes, functions and members of enums stand for themselves. No value is ever
-changed, except that an iterator remembers that it was used.
+An int or a bool is a `Term`. None, strings, classes, functions and enum members represent themselves. Values are never
+mutated, except that an iterator records that it was consumed.
 """
 
 import enum
@@ -55,14 +55,14 @@ class Case(NamedTuple):
 
 @dataclass(eq=False)
 class Union:
-    """A value of one of several kinds. The condition of exactly one case is true."""
+    """A value whose kind (see `kind`) depends on conditions. The condition of exactly one case is true."""
 
     cases: list[Case]
 
 
 @dataclass(eq=False)
 class Bytes:
-    """A byte string: its length and, unless that is 0, its content as one number."""
+    """A byte string, represented by its length and one number for its content. If the size is 0, content is ignored."""
 
     size: Term
     content: Term
@@ -70,7 +70,7 @@ class Bytes:
 
 @dataclass(eq=False)
 class Set:
-    """The finitely many integers x that satisfy `body`. `name` is the set as a Z3 term, if there is one already."""
+    """The finite set of the integers `x` that satisfy `body`. `name` is a Z3 term for the set, or None."""
 
     x: Term
     body: Term
@@ -88,13 +88,15 @@ UNORDERED = 0
 
 @dataclass(eq=False)
 class ItemRange:
-    """The items `item for x in range(low, high) if keep`, in some order of x.
+    """One *part* of a sequence: the items `item for x in range(low, high) if keep`, in the given `order` of x.
 
-    low <= high where the guards were true when the part was made. So no law of a definition may rely on it.
+    If `x` is None, the part is a single item, which is present only if `keep` is true. If only `low` and `high` are
+    None, the part has an item for each of the finitely many x that satisfy `keep`.
 
-    Without x, it is one item, if `keep`. Without a range, `keep` is true of finitely many x.
+    `low <= high` is guaranteed only where the `path.guards` at the part's creation are true. The axioms that define a
+    symbol must hold everywhere, so they must not rely on that inequality.
 
-    A slice changes only the range. So x keeps its meaning, such as an index in a log, and the solver can match the
+    A slice changes only the range, so x keeps its meaning, such as an index in a log. The solver can then match the
     items of two sequences without arithmetic.
     """
 
@@ -122,16 +124,17 @@ class ItemRange:
         return all_of(is_in_range, substitute(self.keep, self.x, x))
 
     def only_if(self, condition: Term) -> "ItemRange":
-        """Return a part without items unless a condition is true. If that was its guard, low <= high holds again."""
+        """Return this part, emptied where `condition` is false. Passing the part's guard restores low <= high."""
         if self.low is not None:
             return replace(self, high=if_else(condition, self.high, self.low))
         return replace(self, keep=all_of(condition, self.keep))
 
 
 class Items:
-    """A tuple, a list, a range or an iterator: the items of its parts, one part after the other.
+    """A tuple, a list, a range or an iterator, represented as the concatenation of its `ItemRange` parts.
 
-    `sorted_order` is set for a result of `sorted`. Its one part has the items in no order; an index selects by rank.
+    `sorted_order` is set only for a result of `sorted`. Such a result has a single unordered part, and indexing it
+    selects an item by rank.
     """
 
     def __init__(self, parts: Sequence[ItemRange], cls: type = tuple, sorted_order: int = UNORDERED) -> None:
@@ -174,13 +177,13 @@ def set_named(name: Term) -> Set:
 
 
 class ConstantKind(NamedTuple):
-    """The kind of a value that cannot be merged with another one."""
+    """The kind of a constant such as None or a string. Each constant is its own kind, so two are never merged."""
 
     value: Hashable
 
 
 def kind(value: Value) -> Any:
-    """Return the class of a value that is not a Union. Values of one kind can be merged."""
+    """Return the kind of a non-Union value, usually its class. Values of the same kind merge without a Union."""
     if isinstance(value, z3.ExprRef):
         return bool if isinstance(value, z3.BoolRef) else int
     if isinstance(value, RecordValue):
@@ -204,7 +207,7 @@ def cases(value: Value) -> list[Case]:
 
 
 def substituted(value: Value, x: Term, number: Term) -> Value:
-    """Return a value with a number in place of a loop variable."""
+    """Return `value` with every occurrence of the loop variable `x` replaced by `number`."""
 
     def within(inner: Value) -> Value:
         match inner:
@@ -229,7 +232,7 @@ def substituted(value: Value, x: Term, number: Term) -> Value:
 
 
 def parts_of(value: Value) -> list[ItemRange]:
-    """Return the items that a loop over a value gets."""
+    """Return the items that iterating over a value yields, as a list of parts. An iterator is marked as consumed."""
     if isinstance(value, Union):
         return parts_of(split(value, lambda each: Items(parts_of(each))))
     if isinstance(value, Set):
@@ -252,7 +255,7 @@ def distance(start: Term, end: Term) -> Term:
 
 
 def as_range(value: Value) -> ItemRange:
-    """Return the items of a dense sequence as one ascending part without a filter."""
+    """Return the items of a sequence that `is_dense` as one ascending part without a filter."""
     parts = parts_of(value)
     if not Items(parts).is_dense:
         raise UnsupportedError("a position in a filtered sequence or in a set")
@@ -275,7 +278,7 @@ def as_range(value: Value) -> ItemRange:
 
 
 def merged(condition: Term, a: Value, b: Value) -> Value:
-    """Return `a if condition else b`. Two dicts are the variables of two branches."""
+    """Return `a if condition else b`. Plain dicts hold the variables of two branches, and are merged name by name."""
     if condition is True or a is b:
         return a
     if condition is False:
@@ -312,7 +315,7 @@ def merged_cases(condition: Term, a: Value, b: Value) -> Union:
 
 
 def merged_parts(condition: Term, a: list[ItemRange], b: list[ItemRange]) -> list[ItemRange]:
-    """Merge item by item where that is possible, so that the result has few parts."""
+    """Return the parts of `a if condition else b`, merged item by item where possible so that there are few parts."""
     if a and b and a[0] is b[0]:
         return [a[0], *merged_parts(condition, a[1:], b[1:])]
     if len(a) == len(b) and all(part.is_single for part in (*a, *b)):
@@ -346,7 +349,7 @@ def alternatives(options: Iterable[tuple[Term, Callable[[], Value]]]) -> Value:
 
 
 def branch(condition: Term, then: Callable[[], Value], otherwise: Callable[[], Value], forks: bool = False) -> Value:
-    """Return `then() if condition else otherwise()`. Whether the path forks or merges only affects speed."""
+    """Return `then() if condition else otherwise()`. `forks` prefers a fork to a merge, which only affects speed."""
     simple = simplified(condition)
     if isinstance(simple, bool):
         return then() if simple else otherwise()
@@ -356,14 +359,14 @@ def branch(condition: Term, then: Callable[[], Value], otherwise: Callable[[], V
 
 
 def split(value: Value, use: Callable[[Value], Value]) -> Value:
-    """Return `use(value)`, where `use` only takes values of one kind."""
+    """Return `use(value)`. For a Union, call `use` on each case under its condition, and merge the results."""
     if not isinstance(value, Union):
         return use(value)
     return alternatives((condition, partial(use, each)) for condition, each in value.cases)
 
 
 def number(value: Value) -> Term:
-    """Return an int or a bool as an int."""
+    """Return an int unchanged, and convert a bool to 0 or 1."""
     if isinstance(value, Union):
         return split(value, number)
     if value is None:

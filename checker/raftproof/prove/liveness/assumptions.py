@@ -32,7 +32,7 @@ from raftproof.prove.liveness.views import Append, Forwarded, Number, Restart, i
 
 @dataclass(frozen=True)
 class Assumption:
-    """An assumption in words, and its formulas. Use it as a decorator of these."""
+    """An assumption in words, with the formulas that define it. Decorate each formula with its assumption."""
 
     name: str
     text: str
@@ -102,7 +102,7 @@ SCOPE = (
     "unfinished. Such changes, broken links and the timer code are only model-checked in small clusters, by the "
     "property Recovery of raftproof check."
 )
-"""The limits that a verdict names first."""
+"""The main limitations of the proof, which a verdict states first."""
 
 STABILIZATION = unknown("stabilization")
 """The step from which the assumptions are true: the global stabilization time of Dwork, Lynch and Stockmeyer."""
@@ -110,17 +110,17 @@ STABILIZATION = unknown("stabilization")
 DELAY = unknown("delay")
 HEARTBEAT_INTERVAL = unknown("heartbeat_interval")
 ELECTION_TIMEOUT = unknown("election_timeout")
-"""The shortest one."""
+"""The shortest election timeout that a randomized timer can choose."""
 
 ELECTION_TIME = 2 * HEARTBEAT_INTERVAL + 6 * DELAY
-"""For a pre-vote, a vote, and heartbeats with their answers."""
+"""The time needed for a pre-vote, a vote, and the new leader's first heartbeats with their responses."""
 
 LAST_CHANGE = unknown("last_change")
-"""No requested membership change, and so no committed one, has a greater index."""
+"""An upper bound on the log index of every requested membership change, and of every committed change."""
 
 
 def is_stable(k: Step) -> Term:
-    """Return whether a step is one of a live server, and not before the stabilization."""
+    """Return whether a live server takes step k, at or after stabilization."""
     return all_of(k >= STABILIZATION, is_live(actor(k)))
 
 
@@ -130,7 +130,7 @@ def first_step_at(t: Number, k: Step) -> Term:
 
 
 def is_late(k: Step) -> Term:
-    """Return whether the messages from before the stabilization have arrived, and the answers to them."""
+    """Return whether step k is so late that messages sent before stabilization, and their responses, have arrived."""
     return all_of(k >= STABILIZATION, time(k) >= time(STABILIZATION) + 2 * DELAY)
 
 
@@ -139,11 +139,13 @@ def is_late(k: Step) -> Term:
 
 @LIVE_QUORUM
 def no_crashes(k: Step) -> Term:
+    """After stabilization, no live server crashes."""
     return implies(is_stable(k), negation(gets(k, Restart)))
 
 
 @LIVE_QUORUM
 def quorum_is_live(k: State) -> Term:
+    """After stabilization, the last committed configuration and each pending configuration have a live quorum."""
     return implies(k >= STABILIZATION, cluster(k).quorum_is_live)
 
 
@@ -152,17 +154,19 @@ def quorum_is_live(k: State) -> Term:
 
 @PARTIAL_SYNCHRONY
 def times_are_positive() -> Term:
+    """Stabilization occurs at some step of the run, and the message delay and the heartbeat interval are positive."""
     return all_of(STABILIZATION >= 0, DELAY > 0, HEARTBEAT_INTERVAL > 0)
 
 
 @PARTIAL_SYNCHRONY
 def messages_are_recent(k: Step) -> Term:
+    """After stabilization, a live server receives only messages that a live server sent less than DELAY earlier."""
     is_recent = all_of(is_live(step(k).sender), time(k) < time(source(k)) + DELAY)
     return implies(all_of(is_stable(k), gets(k, core.Message)), is_recent)
 
 
 def arrival(message: RunMessage, k: Step, p: Server) -> Term:
-    """Return a step in which server p gets a message of step k."""
+    """Return a step in which server p receives `message`, which was sent in step k."""
     return unknown("arrival", message.identity, k, p)
 
 
@@ -184,11 +188,13 @@ SENT_KINDS = (core.VoteRequest, core.VoteResponse, Append, core.AppendEntriesRes
 
 @PARTIAL_SYNCHRONY
 def messages_arrive(k: Step, p: Server) -> Term:
+    """After stabilization, a message of one of the SENT_KINDS from one live server to another is eventually handled."""
     return all_of(*(arrives(step(k).sent(kinds, p), kinds, k, p) for kinds in SENT_KINDS))
 
 
 @PARTIAL_SYNCHRONY
 def read_responses_arrive(k: Step, p: Server, request_id: Number) -> Term:
+    """After stabilization, a ReadIndexResponse from one live server to another is eventually handled."""
     return arrives(step(k).read_response(p, request_id), core.ReadIndexResponse, k, p)
 
 
@@ -198,6 +204,7 @@ def snapshot_arrival(k: Step, p: Server) -> Term:
 
 @PARTIAL_SYNCHRONY
 def snapshots_are_sent_until_they_arrive(k: Step, p: Server) -> Term:
+    """After stabilization, if a live server is still sending a snapshot to another, the other later gets a snapshot."""
     y = snapshot_arrival(k, p)
     is_on_its_way = all_of(y > k, actor(y) == p, gets(y, core.InstallSnapshot), step(y).sender == actor(k))
     is_sending = all_of(gets(k, core.HeartbeatTimeout), step(k).input.is_sending_snapshot(p))
@@ -209,16 +216,18 @@ def snapshots_are_sent_until_they_arrive(k: Step, p: Server) -> Term:
 
 @TIMERS
 def election_timeout_is_long() -> Term:
+    """The shortest election timeout lasts at least two heartbeat intervals plus six message delays."""
     return ELECTION_TIMEOUT >= ELECTION_TIME
 
 
 def beat(p: Server, t: Number) -> Term:
-    """Return a step in the heartbeat interval after a time: a heartbeat timeout of server p, if that leads."""
+    """Return a step within one heartbeat interval after time t. If server p leads then, the step is its heartbeat."""
     return unknown("beat", p, t)
 
 
 @TIMERS
 def leaders_have_heartbeats(p: Server, t: Number) -> Term:
+    """After stabilization, a live leader has a heartbeat timeout in every interval of length HEARTBEAT_INTERVAL."""
     h = beat(p, t)
     is_heartbeat = implies(
         all_of(is_live(p), server(h, p).leads), all_of(actor(h) == p, gets(h, core.HeartbeatTimeout))
@@ -227,17 +236,20 @@ def leaders_have_heartbeats(p: Server, t: Number) -> Term:
 
 
 def is_within_timeout(j: Step, k: Step) -> Term:
-    """Return whether a server takes two steps within the shortest election timeout."""
+    """Return whether one live server takes step j and then step k, after stabilization and within ELECTION_TIMEOUT."""
     return all_of(is_stable(j), j < k, actor(j) == actor(k), time(k) < time(j) + ELECTION_TIMEOUT)
 
 
 @TIMERS
 def resets_delay_timeouts(j: Step, k: Step) -> Term:
+    """After stabilization, a live server's election timer does not expire within ELECTION_TIMEOUT of a reset."""
     return implies(all_of(is_within_timeout(j, k), step(j).resets_timer), negation(gets(k, core.ElectionTimeout)))
 
 
 @TIMERS
 def leaders_are_heard(j: Step, k: Step) -> Term:
+    """After stabilization, a live server that is asked for a vote counts a leader as heard if it is the leader itself,
+    or if it has followed a leader's message within ELECTION_TIMEOUT."""
     has_heard = all_of(is_within_timeout(j, k), step(j).is_from_leader, step(j).after.follows(step(j).sender))
     return implies(
         all_of(is_stable(k), gets(k, core.VoteRequest), any_of(has_heard, step(k).before.leads)), step(k).hears_leader
@@ -246,7 +258,8 @@ def leaders_are_heard(j: Step, k: Step) -> Term:
 
 @TIMERS
 def leaders_wait_for_answers(j: Step, k: Step, p: Server) -> Term:
-    """A new leader gives each follower a whole timeout."""
+    """After stabilization, a live leader gets CheckQuorum only if the servers that have answered it within
+    ELECTION_TIMEOUT are not a quorum. A new leader counts every server as having answered for that long."""
     is_answer = all_of(gets(j, core.AppendEntriesResponse), step(j).sender == p)
     has_answered = implies(
         all_of(is_within_timeout(j, k), any_of(is_answer, negation(step(j).before.leads))), step(k).has_answered(p)
@@ -258,12 +271,13 @@ def leaders_wait_for_answers(j: Step, k: Step, p: Server) -> Term:
 
 
 def quorum_check(k: State, p: Server) -> Term:
-    """Return a later step at which server p counts only live servers, unless it does not lead."""
+    """Return a step, k or later, in which server p checks its quorum and counts only live servers, if p then leads."""
     return unknown("quorum_check", k, p)
 
 
 @TIMERS
 def leaders_check_their_quorum(k: State, p: Server, q: Server) -> Term:
+    """After stabilization, a live leader eventually stops leading, gets CheckQuorum, or finds a live quorum."""
     x = quorum_check(k, p)
     has_passed = all_of(
         gets(x, core.HeartbeatTimeout), step(x).finds_quorum, implies(step(x).has_answered(q), is_live(q))
@@ -277,13 +291,18 @@ def leaders_check_their_quorum(k: State, p: Server, q: Server) -> Term:
 
 @FINITELY_MANY_CHANGES
 def no_more_requests(k: Step) -> Term:
+    """After stabilization, no live server is asked for a membership change or a leadership transfer."""
     is_change = all_of(gets(k, core.ClientRequest), step(k).input.has_change)
     return implies(is_stable(k), negation(any_of(is_change, gets(k, core.TransferLeadership))))
 
 
 @FINITELY_MANY_CHANGES
 def no_later_changes(k: State, p: Server) -> Term:
-    """Only the end of joint consensus may come later. It may be appended any number of times, as long as it is lost."""
+    """After stabilization, no live server has a configuration beyond index LAST_CHANGE, except for an uncommitted entry
+    that ends joint consensus.
+
+    Such an entry may be lost and appended again any number of times.
+    """
     state = server(k, p)
     is_early = any_of(state.last_change <= LAST_CHANGE, all_of(state.has_left_joint, state.has_pending_change))
     return implies(all_of(k >= STABILIZATION, is_live(p)), is_early)
@@ -304,7 +323,7 @@ def lasting_leader(k: State, p: Server) -> Term:
 
 @Witness
 def lasting_lead(k: Step) -> Term:
-    """From this step on, one live server leads forever."""
+    """Return whether step k is late, and a live server that leads at step k keeps leading its term forever."""
     return all_of(is_late(k), lasting_leader.exists(k))
 
 
@@ -324,7 +343,7 @@ def next_leader_message(j: State, p: Server, k: Step) -> Term:
 
 
 def is_undisturbed(start: Start) -> Term:
-    """Return whether a step may start an undisturbed election. The next three facts define this."""
+    """Return whether an undisturbed election may begin at step `start`. The next three facts define what that means."""
     return unknown("is_undisturbed", start, sort=BOOL)
 
 
@@ -334,13 +353,14 @@ def end_of_election(start: Start) -> Term:
 
 @RANDOMIZED_TIMEOUTS
 def nobody_leads(start: Start, p: Server) -> Term:
+    """When an undisturbed election starts, no live server is a leader."""
     return implies(all_of(is_undisturbed(start), is_live(p)), negation(server(start, p).leads))
 
 
 @RANDOMIZED_TIMEOUTS
 def nothing_is_in_flight(start: Start, k: Step) -> Term:
-    """During an undisturbed election, live servers receive no older messages except forwarded requests, and none still
-    hears an earlier leader."""
+    """Once an undisturbed election has started, live servers receive no messages that were sent before it, except
+    forwarded requests, and no live server still hears an earlier leader."""
     is_new = implies(gets(k, core.Message), any_of(source(k) >= start, gets(k, Forwarded)))
     has_heard = any_of(step(k).before.leads, next_leader_message.is_before(start, actor(k), k))
     is_fresh = all_of(is_new, implies(all_of(gets(k, core.VoteRequest), step(k).hears_leader), has_heard))
@@ -349,12 +369,13 @@ def nothing_is_in_flight(start: Start, k: Step) -> Term:
 
 @RANDOMIZED_TIMEOUTS
 def no_timer_expires(start: Start) -> Term:
+    """For ELECTION_TIME after an undisturbed election starts, no election timer of a live server expires."""
     is_later = implies(next_timeout.exists(start), time(next_timeout(start)) >= time(start) + ELECTION_TIME)
     return implies(is_undisturbed(start), is_later)
 
 
 def lucky_start(k: State) -> Term:
-    """Return a later step at which the candidate of that state starts an undisturbed election."""
+    """Return a step, k or later, at which the server that is then the candidate starts an undisturbed election."""
     return unknown("lucky_start", k)
 
 
@@ -367,7 +388,7 @@ def times_out(start: Start, p: Server) -> Term:
 
 
 def is_lucky(start: Start) -> Term:
-    """The second timeout is only needed if the first does not make the candidate the leader."""
+    """Return whether the candidate starts an undisturbed election at `start`, and a second one unless it has won."""
     c = cluster(start).candidate
     is_lucky_again = all_of(next_timeout.exists(start), times_out(next_timeout(start), c))
     return all_of(times_out(start, c), any_of(server(end_of_election(start), c).leads, is_lucky_again))
@@ -375,6 +396,8 @@ def is_lucky(start: Start) -> Term:
 
 @RANDOMIZED_TIMEOUTS
 def candidates_are_lucky(k: State) -> Term:
+    """If no leader ever lasts and no election timer is needlessly reset, then the candidate gets undisturbed elections
+    again and again, provided that its own log lists it as a voter or as removed."""
     start = lucky_start(k)
     c = cluster(start).candidate
     has_timer = any_of(server(start, c).is_voter(c), server(start, c).is_removed(c))
@@ -385,23 +408,26 @@ def candidates_are_lucky(k: State) -> Term:
 
 
 def has_left_learners(k: State, p: Server, q: Server) -> Term:
-    """Return whether server q has server p as a voter, or server p knows of its own removal."""
+    """Return whether server q's configuration lists server p as a voter, or server p knows of its own removal."""
     return any_of(server(k, q).is_voter(p), server(k, p).is_removed(p))
 
 
 @LEARNERS
 def learners_were_never_changed(j: State, k: State, p: Server, q: Server) -> Term:
-    """The candidate has all committed entries, so no promotion or removal of its learners has been committed.
+    """If no leader ever lasts, then no server has ever listed a live learner of the candidate as a voter, and no such
+    learner has ever seen its own removal.
 
-    Only the election needs this assumption: it says nothing about a run in which a leader lasts.
+    The candidate has all committed entries, so a promotion or removal of one of its learners would be an unfinished
+    change. Only the election needs this assumption, so it applies only to the states for which `needs_luck` is true.
     """
     is_learner = all_of(is_live(p), server(k, cluster(k).candidate).is_learner(p))
     return implies(all_of(needs_luck(k), is_learner, j >= 0, j <= k), negation(has_left_learners(j, p, q)))
 
 
-# The driver's limits. `message_filter` has those that are not about the core's state.
+# The driver's limits. The limits that do not concern the core's counters are assumed in `message_filter`.
 
 
 @DRIVER_LIMITS
 def counters_stay_small(k: State, p: Server) -> Term:
+    """The term, the last log index and the read round of every server always stay below MAX_COUNTER."""
     return implies(k >= 0, server(k, p).has_small_counters)

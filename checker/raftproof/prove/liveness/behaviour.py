@@ -1,4 +1,4 @@
-"""An infinite run of a cluster, from its first state: steps 0, 1, 2, and so on. Each is a step of one server.
+"""An infinite run of a cluster, from its first state: steps 0, 1, 2, and so on, each taken by one server.
 
 The views of a run are uninterpreted functions. `logic` states the facts that define a run.
 """
@@ -15,9 +15,9 @@ from raftproof.prove.liveness.views import ClusterView, MessageView, ServerView,
 Step = Annotated[Any, "step"]
 """The number of a step."""
 State = Annotated[Any, "state"]
-"""State k is the one before step k. A proof that names a step names the states before and after it."""
+"""The number of a state: state k precedes step k. A proof that names a step also names the states around it."""
 Start = Annotated[Any, "start"]
-"""A step that starts a campaign. A proof names few of these, and with each one its server."""
+"""The number of a step that starts a campaign. A proof that names such a step also names the server that takes it."""
 Server = Annotated[Any, "server"]
 
 
@@ -27,7 +27,7 @@ def unknown(name: str, *arguments: Term, sort: Any = INT) -> Term:
 
 
 class UnknownView:
-    """A view whose fields are unknown functions of one term."""
+    """A view whose fields are uninterpreted functions of one term, the view's `identity`."""
 
     def __init__(self, term: Term, **known: Any) -> None:
         self.identity = term
@@ -84,7 +84,7 @@ def time(k: Step) -> Term:
 
 
 def source(k: Step) -> Term:
-    """Return the step that has sent the message which a step receives."""
+    """Return the step that sent the message which step k receives."""
     return unknown("source", k)
 
 
@@ -102,5 +102,5 @@ def step(k: Step) -> RunStep:
 
 
 def gets(k: Step, kinds: Any) -> Term:
-    """Return whether the input of a step is of a class, or of a union of classes."""
+    """Return whether the input of step k is an instance of `kinds`, which is a class or a union of classes."""
     return all_of(k >= 0, step(k).input.is_a(kinds))

@@ -1,8 +1,8 @@
 """Facts about an infinite run, and how they are proved.
 
 A fact is a Python function that returns a formula without quantifiers; it is true for all values of the parameters. A
-lemma is proved from earlier facts. Z3 uses them only for the steps, servers and numbers that the proof names, so each
-query is small and terminates. A wrong or missing name only makes a proof fail.
+lemma is proved from earlier facts. Z3 instantiates those facts only for the steps, servers and numbers that the proof
+*names*, so each query is small and terminates. A wrong or missing name can only make a proof fail.
 
 There is no temporal logic: a formula speaks of step k. So the rules for invariants, rankings and deadlines are not
 trusted; each use of such a rule is proved by `induction`. Only `induction` and the two kinds of `Witness` are trusted.
@@ -31,7 +31,7 @@ def is_named(kind: str, term: Term) -> Term:
 
 
 def variables_of(function: Callable[..., Any], suffix: str = "") -> list[tuple[str, Term]]:
-    """Return the kind and a constant for each parameter."""
+    """Return, for each parameter of `function`, its kind (such as "step" or "server") and a Z3 constant."""
     return [
         (get_args(each.annotation)[1], z3.Int(name + suffix)) for name, each in signature(function).parameters.items()
     ]
@@ -46,10 +46,11 @@ def for_all_named(variables: Sequence[tuple[str, Term]], formula: Term) -> Term:
 
 @dataclass(frozen=True)
 class Claim:
-    """The claim that the `given` premises imply a conclusion, and how to prove it.
+    """The claim that the `given` premises imply the conclusion `then`, with a proof `by` other facts and laws.
 
-    With `induction`, the proof may use the claim for all values for which that measure is a smaller natural number.
-    `steps`, `starts`, `servers` and `numbers` are named in addition to the parameters and the choices in the claim.
+    If `induction` is a measure, the proof may assume the claim for all values whose measure is a smaller natural
+    number. Z3 instantiates the facts for the lemma's parameters, for the witnesses in the claim, and for the terms in
+    `steps`, `starts`, `servers` and `numbers`.
     """
 
     given: Sequence[Term]
@@ -67,7 +68,7 @@ class Claim:
 
 
 class RunFact:
-    """A formula that is proved elsewhere, or assumed. Use it as a decorator."""
+    """A formula about the run that is proved elsewhere or assumed. Decorate the function that returns the formula."""
 
     def __init__(self, function: Callable[..., Any]) -> None:
         self.function = function
@@ -90,12 +91,12 @@ class RunFact:
         return ()
 
     def __call__(self, *values: Term) -> "RunFact":
-        """Return the fact for these values alone. That saves time in a proof that names many steps."""
+        """Return the fact instantiated for only these values, which speeds up a proof that names many steps."""
         return Instance(self, values)
 
 
 class Instance(RunFact):
-    """A fact for some values of its parameters."""
+    """A fact instantiated with specific values for its parameters."""
 
     def __init__(self, fact: RunFact, values: Sequence[Term]) -> None:
         super().__init__(fact.function)
@@ -104,7 +105,7 @@ class Instance(RunFact):
 
 
 class Lemma(RunFact):
-    """A fact whose function returns a `Claim`."""
+    """A fact that Z3 proves from other facts. Its function returns a `Claim`."""
 
     def claim(self, *values: Term) -> Term:
         return self.function(*values).formula
@@ -118,7 +119,7 @@ class Lemma(RunFact):
         return [fact_of(each) if isinstance(each, Law) else each for each in self.proof.by]
 
     def hypotheses(self, without: Iterable[RunFact] = ()) -> Iterator[Term]:
-        """Yield all that the proof may use."""
+        """Yield every formula that the proof may assume, except for the facts in `without`."""
         proof = self.proof
         yield from (fact.formula for fact in (*RUN, *self.premises) if fact not in without)
         if proof.induction is not None:
@@ -140,16 +141,19 @@ class Lemma(RunFact):
                 yield all_of(is_named("step", term), is_named("state", term), is_named("state", z3.simplify(term + 1)))
 
     def prove(self) -> None:
-        """Require the claim of the current path."""
+        """Assume the lemma's hypotheses on the interpreter's current path, and require that the claim follows."""
         path.assume(*self.hypotheses())
         path.require(self.meaning, self.proof.formula)
 
 
 def needed_for(*facts: RunFact) -> list[RunFact]:
-    """Return some facts, each after those that it rests on. Raises graphlib.CycleError for a circular argument."""
+    """Return `facts` and all facts that they depend on, each after its premises.
+
+    Raises graphlib.CycleError if the argument is circular.
+    """
     graph: dict[RunFact, Sequence[RunFact]] = {}
     waiting = list(facts)
-    for fact in waiting:  # grows meanwhile
+    for fact in waiting:  # the list grows during the loop
         if fact not in graph:
             graph[fact] = fact.premises
             waiting += fact.premises
@@ -160,10 +164,11 @@ WITNESSES: dict[str, "Witness"] = {}
 
 
 class Witness:
-    """A function that returns a value for the last parameter for which a condition is true, if there is one.
+    """A choice function: it returns a value of a condition's last parameter that satisfies the condition, if any does.
 
-    Use it as a decorator of the condition. A Step is the first such step: a set of natural numbers has a least one. A
-    Server is a live one, and the one with the greatest `key`: a finite set has a greatest one.
+    Use this class as a decorator of the condition. For a Step, the choice is the first such step, which exists because
+    every nonempty set of natural numbers has a least element. For a Server, the choice is such a live server with the
+    greatest `key`, which exists because there are finitely many live servers.
     """
 
     def __init__(self, condition: Callable[..., Term], key: Callable[..., Term] = lambda *_: 0) -> None:
@@ -178,7 +183,7 @@ class Witness:
         return z3.Function(self._name, *[INT] * len(arguments), INT)(*map(as_z3, arguments))
 
     def holds(self, *arguments: Term) -> Term:
-        """Return whether the last argument could be chosen."""
+        """Return whether the last argument satisfies the condition, and is a step of the run or a live server."""
         value = arguments[-1]
         return all_of(value >= 0 if self.kind == "step" else is_live(value), self._condition(*arguments))
 
@@ -186,7 +191,7 @@ class Witness:
         return self.holds(*arguments, self(*arguments))
 
     def is_before(self, *arguments: Term) -> Term:
-        """Return whether there is such a step before the last argument."""
+        """Return whether some step before the last argument satisfies the condition for the other arguments."""
         return all_of(self.exists(*arguments[:-1]), self(*arguments[:-1]) < arguments[-1])
 
     def definition(self, *arguments: Term) -> Term:
@@ -200,7 +205,7 @@ class Witness:
 
 def witnesses_in(terms: list[Term]) -> Iterator[tuple[Witness, Term]]:
     seen = set()
-    for term in terms:  # grows meanwhile
+    for term in terms:  # the list grows during the loop
         if term.get_id() not in seen:
             seen.add(term.get_id())
             terms += term.children()
@@ -213,19 +218,19 @@ def witnesses_in(terms: list[Term]) -> Iterator[tuple[Witness, Term]]:
 
 @RunFact
 def others_stay(k: Step, p: Server) -> Term:
-    """A step changes only its own server."""
+    """A step changes only the state of the server that takes it."""
     return implies(actor(k) != p, server(k + 1, p).identity == server(k, p).identity)
 
 
 @RunFact
 def time_goes_on(j: State, k: State) -> Term:
-    """Time does not go back."""
+    """Time never decreases."""
     return implies(j <= k, time(j) <= time(k))
 
 
 @RunFact
 def messages_were_sent(k: Step) -> Term:
-    """A message was sent earlier, by another server."""
+    """Every received message was sent by another server, in an earlier step that was not a restart."""
     is_earlier = all_of(source(k) >= 0, source(k) < k, step(k).sender != actor(k), negation(gets(source(k), Restart)))
     return implies(gets(k, core.Message), is_earlier)
 
@@ -238,12 +243,12 @@ def inputs_are_known(k: Step) -> Term:
 
 @RunFact
 def servers_start(p: Server, q: Server) -> Term:
-    """At first, each server is as after a restart, in term 0."""
+    """Initially, every server is a follower in term 0 and knows no leader."""
     return all_of(laws.is_fresh(server(0, p), q), server(0, p).term == 0)
 
 
 RUN = (others_stay, time_goes_on, messages_were_sent, inputs_are_known, servers_start)
-"""Every proof may use these."""
+"""The facts that define a run. Every proof may use them."""
 
 
 class ProvedFact(RunFact):
@@ -264,7 +269,7 @@ class ProvedFact(RunFact):
 
 @cache
 def fact_of(law: Law) -> RunFact:
-    """Return that each state, each step, or each received message satisfies a law."""
+    """Return the fact that every state, step or received message of the run satisfies `law`, where the law applies."""
 
     def of_state(k: State, p: Server, *values: Term) -> Term:
         return implies(all_of(k >= 0, has_role(server(k, p))), law.formula(server(k, p), *values))

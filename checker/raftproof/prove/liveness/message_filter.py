@@ -1,7 +1,7 @@
 """Proves that the driver's `MessageFilter` code accepts the messages sent by any rules that satisfy the laws.
 
-The states and the messages are the same as in the safety proof. `argument.numbers` adds that no message contains a huge
-number.
+The proof covers the same states and messages as the safety proof, provided that a message is *plausible*: its numbers
+are between 0 and MAX_MESSAGE_NUMBER. `argument.numbers` proves that the rules send only plausible messages.
 """
 
 import time
@@ -31,7 +31,11 @@ class InterpreterWithClock(Interpreter):
 
 
 def require_admission(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require that the filter of a leader, or of another server, admits any plausible message of a class."""
+    """Require that the filter admits every plausible message of class `cls`, at a leader if `leads` or a non-leader.
+
+    The filter may drop a response to a read that is already confirmed. For a ForwardedRequest, only the check of its
+    numbers is covered.
+    """
     interpreter, spec = InterpreterWithClock(), SpecState()
     state = any_state(spec, leads)
     given = seen.own_fields.added(any_input(spec, cls))

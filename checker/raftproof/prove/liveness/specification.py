@@ -2,7 +2,7 @@
 
 The specification allows more than the core does. RESTRICTED has only the actions that the core takes, a few more
 guards, and a narrower `may_follow`; `invariants.core_is_restricted` derives these from the laws. RESTRICTED also adds
-four invariants. `derivations` proves them, and the `statements`.
+four invariants. `derivations` proves these invariants, and the formulas in `statements`.
 """
 
 from collections.abc import Callable, Mapping
@@ -122,9 +122,10 @@ MORE_INVARIANTS = (
 
 
 def steps_to_a_commit() -> tuple[Proposition, ...]:
-    """Return steps to: if the entries of a message do not list its receiver, their leader's log has a later change.
+    """Return proof steps which show that HandleAppendEntries preserves "Strangers Are Not Ahead".
 
-    The leader that appended that change had committed an entry of its term.
+    If the entries of a message do not list its receiver, then the sender's log contains a later membership change. The
+    leader that appended that change had already committed an entry of its own term.
     """
     term, end = append_term[m], append_last[m]
     is_stranger = all_of(writes(m, k), ~is_listed(n, configuration_of[append_entry[m, end]]))
@@ -155,9 +156,9 @@ OF_MESSAGE = {
         server_has(n, append_prev_term[m], append_prev[m]),
     )
 }
-"""`steps` assumes these two of a server n and of a sent message m, as `lemmas` does."""
+"""`steps` uses OF_SERVER for a server n and OF_MESSAGE for a sent message m, like the lemmas in `prove.code.lemmas`."""
 
-# One state. Finitely many commits have a last one, and finitely many servers a best one and a newest one.
+# Choices within one state. They exist because a state has finitely many commits and finitely many live servers.
 
 live = constant("live", (SERVER,), BOOLEAN, "Server n runs, and reaches all others that do.")
 live_voters = constant("live_voters", (CONFIGURATION,), QUORUM, "The live voters of the configuration.")
@@ -199,7 +200,7 @@ DEFINITIONS = {
     ),
     "best_voter": is_chosen(best_voter, ~is_behind(best_voter[g], n)),
     "newest_voter": is_chosen(newest_voter, current_term[n] <= current_term[newest_voter[g]]),
-    # A set with a majority of the voters has a failed one, unless the live voters are a majority: see `tolerance`.
+    # Every majority of the voters contains a failed voter, unless the live voters are a majority: see `tolerance`.
     "failed_member": for_all(
         [q],
         implies(
@@ -215,7 +216,7 @@ WITH_CORE_ACTIONS = replace(
     actions=tuple(action for action in RAFT.actions if action.name in (*STEP_ACTIONS, *OUTPUT_ACTIONS)),
     invariants=(*RAFT.invariants, ACKNOWLEDGED_ENTRIES_STAY),
 )
-"""The core refines this by the proof of safety alone. So the proofs of the laws may use its invariants."""
+"""The safety proof alone shows that the core refines this specification, so proofs of laws may use its invariants."""
 
 RESTRICTED = replace(
     WITH_CORE_ACTIONS,
@@ -237,7 +238,7 @@ RESTRICTED = replace(
 
 
 def is_complete(server: Expression) -> Expression:
-    """The server has all committed entries."""
+    """Return whether the server's log contains all committed entries."""
     return any_of(LAST_INDEX == 0, server_has(server, LAST_TERM, LAST_INDEX))
 
 
@@ -286,7 +287,7 @@ class SpecClusterView(ClusterView):
 
 
 class SpecServerView(ServerView):
-    """The view of one of its servers. `prove.code.relation` says that the code's fields are these."""
+    """The view of a server in a state of the specification. `prove.code.relation` ties these fields to the code."""
 
     def __init__(self, value: Callable[..., Term], server: Term) -> None:
         own = partial(value, n=server)
@@ -295,7 +296,7 @@ class SpecServerView(ServerView):
         self.role = z3.If(own(leader[n]), LEADER, FOLLOWER)  # no statement tells the other roles apart
         self.commit_index = own(commit_index[n])
         self.last_index = own(last_index[n])
-        self.term_at = lambda index: own(term_at(n, i), i=index)  # statements only ask for the last one
+        self.term_at = lambda index: own(term_at(n, i), i=index)  # statements only ask for the term of the last entry
         self.acknowledged = lambda term: own(acknowledged[n, t], t=term)
         self.match_index = lambda peer: own(match_index[n, p], p=peer)
         self.is_voter = lambda peer: own(is_voter[p, configuration(n)], p=peer)

@@ -10,7 +10,10 @@ def is_leaving(cluster: ClusterView, server: ServerView) -> Term:
 
 
 def is_asked_learner(cluster: ClusterView) -> Term:
-    """Return whether the candidate is a learner, and a live server that campaigns has its promotion and a worse log."""
+    """Return whether the candidate is a learner that the asker, a live server that campaigns, will ask for a vote.
+
+    The asker's log contains the candidate's uncommitted promotion, and is less up-to-date than the candidate's log.
+    """
     candidate, asker = cluster.server(cluster.candidate), cluster.server(cluster.asker)
     return all_of(
         candidate.is_learner(candidate.id),
@@ -25,7 +28,8 @@ def is_asked_learner(cluster: ClusterView) -> Term:
 
 
 def candidate_exists(cluster: ClusterView, server: Number, _: Number) -> Term:
-    """Some live server has a live quorum, is refused by no live voter of it, and campaigns."""
+    """If a quorum is live, then some live server campaigns, has a live quorum in its configuration, and has a log that
+    reaches every commit index and is at least as up-to-date as the log of each of its live voters."""
     candidate = cluster.server(cluster.candidate)
     is_suitable = all_of(
         is_live(candidate.id),
@@ -45,44 +49,46 @@ def is_term_of_a_voter(cluster: ClusterView, term: Number) -> Term:
 
 
 def voters_know_all_leaders(cluster: ClusterView, server: Number, _: Number) -> Term:
-    """If the term of a server has had a leader, then the candidate or one of its live voters has reached that term."""
+    """If a quorum is live and a server's current term has had a leader, then the candidate or one of its live voters
+    has reached that term."""
     term = cluster.server(server).term
     return implies(all_of(cluster.quorum_is_live, cluster.has_had_leader(term)), is_term_of_a_voter(cluster, term))
 
 
 def leaders_were_elected(cluster: ClusterView, server: Number, _: Number) -> Term:
-    """The term of a leader has had a leader."""
+    """If a server is a leader, then the election of its current term has been won."""
     state = cluster.server(server)
     return implies(state.leads, cluster.has_had_leader(state.term))
 
 
 def voters_are_not_removed(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """No configuration has a server both as a voter and as removed."""
+    """No server's latest configuration lists a server both as a voter and as removed."""
     state = cluster.server(server)
     return negation(all_of(state.is_voter(other), state.is_removed(other)))
 
 
 def one_leader_a_term(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """Election Safety."""
+    """No two servers are leaders of the same term (Election Safety)."""
     leader = cluster.server(server)
     return implies(all_of(leader.leads, cluster.server(other).leads_in(leader.term)), server == other)
 
 
 def no_later_leader(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """If a leader has a live quorum, no server leads a later term unless one of its live voters is in a later term."""
+    """If a leader has a live quorum and another server leads a later term, then one of the first leader's live voters
+    is in a later term than that leader."""
     leader, later, voter = cluster.server(server), cluster.server(other), cluster.newest_voter(server)
     has_left = all_of(leader.is_live_voter(voter), cluster.server(voter).term > leader.term)
     return implies(all_of(leader.leads, leader.has_live_quorum, later.leads, later.term > leader.term), has_left)
 
 
 def leader_has_committed_entries(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """A leader has each entry that a server of no later term has committed."""
+    """A leader's log reaches the commit index of every server whose term is not later than the leader's term."""
     leader, state = cluster.server(server), cluster.server(other)
     return implies(all_of(leader.leads, state.term <= leader.term), state.commit_index <= leader.last_index)
 
 
 def match_index_was_acknowledged(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """A member has acknowledged the entries up to its match_index."""
+    """Every other member has acknowledged, in the leader's term, the entries up to the leader's match_index for it."""
     leader = cluster.server(server)
     match = leader.match_index(other)
     is_acknowledged = match <= cluster.server(other).acknowledged(leader.term)
@@ -90,7 +96,9 @@ def match_index_was_acknowledged(cluster: ClusterView, server: Number, other: Nu
 
 
 def fixed_members_need_a_majority(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """With fixed members, a live majority is a live quorum. Without one, each commit rests on a failed server."""
+    """If no leader has appended a membership change, then every server has the initial configuration, without learners,
+    and a live majority is a live quorum. Without a live majority, every commit index above 0 has been acknowledged by a
+    server that is not live."""
     state, failed = cluster.server(server), cluster.failed_committer(server)
     has_acknowledged = cluster.server(failed).acknowledged(cluster.commit_term(server)) >= state.commit_index
     rests_on_failed = implies(state.commit_index >= 1, all_of(negation(is_live(failed)), has_acknowledged))

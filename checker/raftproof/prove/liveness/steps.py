@@ -1,7 +1,7 @@
 """Proves that the source code of `Raft.step` satisfies the laws, for every state, input and cluster size.
 
-The states and the inputs are the same as in the safety proof: all that are related to a reachable state of the
-specification. This module computes the views from them, and from the result of the step.
+Like the safety proof, this proof covers all states and inputs that correspond to a reachable state of the
+specification. This module computes the views from the state, the input and the result of the step.
 """
 
 from collections.abc import Callable, Iterable
@@ -82,13 +82,16 @@ def some_server(test: Callable[[Term], Term]) -> Term:
 
 
 def by_cases(value: Value, number: Callable[[Any], Term]) -> Term:
-    """Return a number for a value that may be a union."""
+    """Return `number(value)` for a value that may be a union, as an if-then-else over the cases of the union."""
     *others, last = cases(value)
     return reduce(lambda rest, case: if_else(case.condition, number(case.value), rest), others, number(last.value))
 
 
 def command_number(command: Value) -> Term:
-    """Return a function of a command. A proof succeeds for every such function, also for one without collisions."""
+    """Return a number that identifies a command.
+
+    The numbering is an uninterpreted function, so a proof holds for every numbering, including one without collisions.
+    """
     number = z3.Function("command_number", BOOL, INT, INT, INT)
     size = by_cases(command, lambda each: each.size if each else 0)
     content = by_cases(command, lambda each: each.content if each else 0)
@@ -96,13 +99,16 @@ def command_number(command: Value) -> Term:
 
 
 class ReadSearch:
-    """Searches reads. A read keeps its position in a step, so the solver first tries the position found before it."""
+    """Searches the reads of a state, or the outputs of a step, for an item that passes a test.
+
+    A read keeps its position during a step, so the solver first tries the position that was found before the step.
+    """
 
     def __init__(self) -> None:
         self.positions: list[Term] = []
 
     def find(self, part: ItemRange, test: Callable[[RecordValue], Term], is_before: bool = False) -> Choice:
-        """Return an item that passes a test."""
+        """Return an item that passes `test`, if any. With `is_before`, later searches try its position first."""
         if part.is_single:
             return Choice(all_of(part.keep, test(part.item)), part.item)
         is_found, x = choose(part.x, all_of(part.has(part.x), test(part.item)), likely=self.positions)
@@ -115,7 +121,7 @@ class ReadSearch:
 
 
 class CodeServer(ServerView):
-    """The view of a `ServerState`. `members` computes its configuration."""
+    """The view of a `ServerState`. The function `members` computes the server's configuration when it is needed."""
 
     is_before = False
 
@@ -203,7 +209,7 @@ class CodeServer(ServerView):
 
 
 def view_before(state: RecordValue) -> CodeServer:
-    """Return the view of a state that is related to the specification's, which gives it two more fields."""
+    """Return the view of the state before a step. The specification supplies `last_change` and `acknowledged`."""
     spec = SpecState()
     view = CodeServer(state, lambda: configuration(spec.members), ReadSearch())
     view.is_before = True
@@ -213,7 +219,11 @@ def view_before(state: RecordValue) -> CodeServer:
 
 
 def view_after(state: RecordValue, before: CodeServer, members: Callable[[], RecordValue]) -> CodeServer:
-    """Return the view of a new state. Unless a leader has replaced entries, only a new one changes `last_change`."""
+    """Return the view of the state after a step.
+
+    Only an appended configuration changes `last_change` here, so that field is meaningless if the step replaced entries
+    with those of a leader.
+    """
     if state.log is before.state.log:
         view = CodeServer(state, lambda: before.members, before.reads)
         view.last_change = before.last_change
@@ -244,7 +254,7 @@ class CodeMessage(MessageView):
 
 
 def is_plausible(message: RecordValue) -> Term:
-    """Return `MessageView.is_plausible` for a message, which may have own fields."""
+    """Return whether all numbers in a message, even in custom fields, satisfy `MessageView.is_plausible`."""
     values = [value for name, value in message.fields.items() if name != "request_id"]
     if issubclass(message.cls, core.InstallSnapshot):
         values.append(message.snapshot.last_included_index)
@@ -266,7 +276,7 @@ def fields_of(message: RecordValue) -> dict[str, Term]:
 
 
 def one_of(sends: Iterable[Choice]) -> CodeMessage:
-    """Return one of some messages that are found."""
+    """Return the view of the last message in `sends` that was found. If none was found, its `exists` is false."""
     fields = NO_MESSAGE
     for is_found, send in sends:
         fields = {name: if_else(is_found, value, fields[name]) for name, value in fields_of(send.message).items()}
@@ -274,7 +284,7 @@ def one_of(sends: Iterable[Choice]) -> CodeMessage:
 
 
 class CodeStep(StepView):
-    """The view of any step of a leader, or of another server, with an input of a class."""
+    """The view of an arbitrary step with an input of class `cls`, by a leader if `leads` and otherwise a non-leader."""
 
     before: CodeServer
     after: CodeServer
@@ -316,7 +326,7 @@ class CodeStep(StepView):
         self.has_answered = arbitrary(frozenset[int], "answered").has
 
     def _after_a_loss(self, spec: SpecState, leader: RecordValue) -> RecordValue:
-        """Return a leader without some of the entries that its rules have let it write last."""
+        """Return a leader's state after a crash has lost entries that `may_write_last` let it send before writing."""
         rest = after_a_loss(self._interpreter, spec, leader)
         written = path.unknown("written")
         path.assume(leader.log.snapshot.last_included_index <= written, written <= spec.last)
@@ -392,7 +402,7 @@ class CodeStep(StepView):
 
     @cached_property
     def finds_quorum(self) -> Term:
-        """The question that the driver asks: see `Timers`."""
+        """Whether the rules count the server and its answering peers as a quorum, as `Timers` asks for CheckQuorum."""
         state = self._whole_state
         peers = to_set(self._ask("peers", state))
         answering = set_of(lambda x: any_of(x == SERVER, all_of(peers.has(x), self.has_answered(x))), set)
@@ -410,7 +420,7 @@ class CodeStep(StepView):
 
 
 def require_law(law: Law, *arguments: Any) -> None:
-    """Require a law for any values of its variables. The first broken law ends the path."""
+    """Require a law for all values of its variables. Do nothing if the path already has an unproved goal."""
     if not path.goals:
         claim = law.formula(*arguments, *(z3.Int(f"any_{name}") for name in law.variables))
         path.place = SourceLine()
@@ -422,13 +432,13 @@ def laws_for(leads: bool) -> list[Law]:
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require the laws of a step of a leader or of another server, with an input of a class."""
+    """Require the laws for every step with an input of class `cls`, by a leader if `leads` or else a non-leader."""
     view = CodeStep(seen, leads, cls)
     for law in laws_for(leads):
         if law.is_about_state or not (cls in classes_of(law.inputs) if law.inputs else cls is not Restart):
             continue
         if law is rounds_grow:
-            path.forget("ranked")  # how the commit index was counted: the laws of reads have their own quorums
+            path.forget("ranked")  # drop the facts about the commit quorum: the laws of reads use other quorums
         if law.messages is None:
             require_law(law, view)
             continue
@@ -440,7 +450,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
 
 def states(leads: bool) -> None:
-    """Require the laws of a state."""
+    """Require the laws about single states, for every state of a leader if `leads` and otherwise of a non-leader."""
     view = view_before(any_state(SpecState(), leads))
     for law in laws_for(leads):
         if law.is_about_state:

@@ -1,7 +1,7 @@
 """Views: the quantities in a state, a message and a step that liveness depends on.
 
-A law is a formula about views. `steps` computes the views from the code, and proves the law. The argument treats the
-views as uninterpreted functions, constrained only by the laws.
+A law (a step lemma) is a formula about views. `steps` computes the views from the code and proves each law. The rest
+of the proof, in `argument`, treats the views as uninterpreted functions that are constrained only by the laws.
 
 Some fields are witnesses, such as `missing_voter`: a server with a property, if there is one. With them, a formula says
 "all live voters have voted" without a quantifier.
@@ -22,7 +22,7 @@ Truth = Annotated[Any, "truth"]
 
 
 class Restart:
-    """A crash and a restart, as if it were an input."""
+    """A crash followed by a restart, which the proof treats as one more kind of input."""
 
 
 KINDS: tuple[type, ...] = (*INPUTS, Restart)
@@ -44,7 +44,7 @@ def live_servers() -> Term:
 
 
 def is_live(server: Term) -> Term:
-    """Return whether a server is one of those that run and reach each other. They are any finite set."""
+    """Return whether a server is live. The live servers are an arbitrary finite set that run and reach each other."""
     return HAS(live_servers(), as_z3(server))
 
 
@@ -53,44 +53,45 @@ def classes_of(kinds: Any) -> tuple[type, ...]:
 
 
 class ServerView:
-    """The state of a server. A field without a comment is that of `ServerState`."""
+    """The state of a server. A field without a comment has the same meaning as in `ServerState`."""
 
     id: Number
     term: Number
     role: Number
     has_voted: Truth
-    follows: Callable[[Number], Truth]  # whether leader_id is this server
+    follows: Callable[[Number], Truth]  # whether leader_id is the given server
     commit_index: Number
     last_index: Number
     term_at: Callable[[Number], Number]  # 0 if the entry is compacted, or beyond the log
-    acknowledged: Callable[[Number], Number]  # the greatest index that it has acknowledged in a term
+    acknowledged: Callable[[Number], Number]  # the greatest index that the server has acknowledged in a given term
 
-    # The last configuration in its log
+    # The last configuration in the server's log
     is_voter: Callable[[Number], Truth]
     is_learner: Callable[[Number], Truth]
     is_removed: Callable[[Number], Truth]
     is_joint: Truth
     has_live_quorum: Truth
-    last_change: Number  # its index; 0 for the first configuration
-    has_left_joint: Truth  # whether the configuration before it is joint
+    last_change: Number  # the log index of the configuration; 0 for the first configuration
+    has_left_joint: Truth  # whether the previous configuration is joint
 
     # As a candidate or a pre-candidate
     has_vote_of: Callable[[Number], Truth]
-    missing_voter: Number  # a live voter whose vote it lacks
+    missing_voter: Number  # a live voter whose vote the server has not received
 
     # As a leader
     match_index: Callable[[Number], Number]
     next_index: Callable[[Number], Number]
     flow: Callable[[Number], Number]
-    voter_without: Callable[[Number], Number]  # another live voter whose match_index is below an index
+    voter_without: Callable[[Number], Number]  # another live voter whose match_index is below a given index
     read_round: Number
     acked_round: Callable[[Number], Number]
-    voter_before: Callable[[Number], Number]  # another live voter that has not answered a round
+    voter_before: Callable[[Number], Number]  # another live voter that has not answered a given read round
 
     # Reads
-    is_pending: Callable[[Number, Number, Number], Truth]  # by origin and id, up to a round; its index is in the log
-    has_future_read: Truth  # whether a pending one is of a future round, or has an index beyond the log
-    is_confirmed: Callable[[Number, Number], Truth]  # by id, up to an index
+    # Whether a read with a given origin and id is pending, in a given round or earlier, with its read index in the log
+    is_pending: Callable[[Number, Number, Number], Truth]
+    has_future_read: Truth  # whether a pending read belongs to a future round, or has a read index beyond the log
+    is_confirmed: Callable[[Number, Number], Truth]  # whether a read id is confirmed at a given index or lower
 
     @property
     def is_follower(self) -> Term:
@@ -120,7 +121,7 @@ class ServerView:
         return self.term_at(self.last_index)
 
     def is_ahead_of(self, last_term: Term, last_index: Term) -> Term:
-        """Return whether its log is more up-to-date than one with this last entry (section 5.4.1)."""
+        """Return whether the server's log is more up-to-date than a log with this last entry (section 5.4.1)."""
         return any_of(self.last_term > last_term, all_of(self.last_term == last_term, self.last_index > last_index))
 
     def has_better_log(self, other: "ServerView") -> Term:
@@ -139,7 +140,7 @@ class ServerView:
         return all_of(server != self.id, self.is_member(server))
 
     def is_live_voter(self, server: Term) -> Term:
-        """Return whether another server is a voter, and live."""
+        """Return whether `server` is a live voter other than this server."""
         return all_of(server != self.id, self.is_voter(server), is_live(server))
 
     @property
@@ -156,15 +157,16 @@ class ServerView:
 
     @property
     def may_campaign(self) -> Term:
-        """Whether it must campaign at its election timeout. A learner only repeats a campaign."""
+        """Whether an election timeout must start a campaign. A learner only repeats a campaign that it has begun."""
         is_member = any_of(self.is_voter(self.id), all_of(self.is_learner(self.id), self.campaigns))
         return all_of(negation(self.leads), if_else(self.is_removed(self.id), self.has_pending_change, is_member))
 
 
 class MessageView:
-    """An input, or a sent message if it `exists`. A field that its class lacks is 0 or false.
+    """An input or a sent message. A field that the message's class lacks is 0 or false.
 
-    As in the specification, InstallSnapshot is AppendEntries with all entries up to a committed index.
+    If no such message was sent, `exists` is false. As in the specification, InstallSnapshot is treated as an
+    AppendEntries that carries all entries up to a committed index.
     """
 
     exists: Truth
@@ -190,7 +192,7 @@ class MessageView:
     is_sending_snapshot: Callable[[Number], Truth]
 
     def is_a(self, kinds: Any) -> Term:
-        """Return whether it is of a class, or of a union of classes."""
+        """Return whether the message is an instance of `kinds`, which is a class or a union of classes."""
         return any_of(*(self.kind == KINDS.index(cls) for cls in classes_of(kinds)))
 
 
@@ -203,17 +205,17 @@ class StepView:
     sender: Number
     hears_leader: Truth
     has_quorum_with_sender: Truth  # whether the server, the sender and the earlier votes are a quorum
-    is_possible_change: Truth  # whether the input has a change that fits the configuration
+    is_possible_change: Truth  # whether the input requests a membership change that is valid in the configuration
 
     # Outputs
-    sent: Callable[[Any, Number], MessageView]  # one of the messages of some classes to a server
-    read_response: Callable[[Number, Number], MessageView]  # one of those to a server for a request id
+    sent: Callable[[Any, Number], MessageView]  # a message of the given classes sent to a given server
+    read_response: Callable[[Number, Number], MessageView]  # a ReadIndexResponse, by receiver and request id
     resets_timer: Truth
-    applies: Callable[[Number], Truth]  # whether the state machine gets an entry, or a snapshot that has it
+    applies: Callable[[Number], Truth]  # whether the state machine gets an index, as an entry or in a snapshot
     answers: Callable[[Number], Truth]  # whether there is a ReadReady for a request id
-    last_command: Number  # of the last entry, if the log has grown
+    last_command: Number  # the command of the last entry, if the log has grown
 
-    # The driver of a leader asks the rules whether those that have answered lately are a quorum
+    # The driver of a leader asks the rules whether the servers that have answered recently form a quorum
     has_answered: Callable[[Number], Truth]
     finds_quorum: Truth
     silent_voter: Number  # another live voter that has not answered
@@ -221,18 +223,18 @@ class StepView:
 
     @property
     def ignores_candidate(self) -> Term:
-        """Whether it gets a request for a vote while it hears a leader (thesis 4.2.3)."""
+        """Whether the server receives a vote request, not for a transfer, while it hears a leader (thesis 4.2.3)."""
         return all_of(self.input.is_a(core.VoteRequest), self.hears_leader, negation(self.input.is_transfer))
 
     @property
     def latest_term(self) -> Term:
-        """Its own term, or the newer one of the input."""
+        """The server's term, or the input's term if that is newer and the server does not ignore the input."""
         is_newer = all_of(self.input.is_a(core.Message), self.input.term > self.before.term)
         return if_else(all_of(is_newer, negation(self.ignores_candidate)), self.input.term, self.before.term)
 
     @property
     def is_from_leader(self) -> Term:
-        """Whether it gets entries, a heartbeat or a snapshot, and not of an old term."""
+        """Whether the server receives entries, a heartbeat or a snapshot from its current term or a later term."""
         return all_of(self.input.is_a(Append), self.input.term >= self.before.term)
 
     @property
@@ -251,7 +253,7 @@ class StepView:
 
     @property
     def asks_learner(self) -> Term:
-        """Whether a learner is asked to vote for a less up-to-date log."""
+        """Whether the server is a learner, and is asked to vote for a candidate with a less up-to-date log."""
         is_learner = all_of(self.before.is_follower, self.before.is_learner(self.before.id))
         return all_of(self.is_current_request, is_learner, self.refuses_log)
 
@@ -272,7 +274,7 @@ class StepView:
 
     @property
     def appends_change(self) -> Term:
-        """Whether it appends a configuration. This has no meaning if the input `is_from_leader`."""
+        """Whether the step appends a configuration. The value is meaningless if `is_from_leader` is true."""
         return self.after.last_change > self.before.last_index
 
 
@@ -281,13 +283,13 @@ class ClusterView:
 
     server: Callable[[Number], ServerView]
     last_commit: Number  # the greatest index that any leader has committed
-    quorum_is_live: Truth  # of the last committed configuration, and of each pending one
-    asker: Number  # of the live voters in the last committed configuration, the one with the best log
-    candidate: Number  # of that server and its live voters, the one with the best log
-    newest_voter: Callable[[Number], Number]  # of a server's live voters, the one with the greatest term
+    quorum_is_live: Truth  # whether the last committed configuration and each pending one have a live quorum
+    asker: Number  # the live voter of the last committed configuration that has the most up-to-date log
+    candidate: Number  # the server with the most up-to-date log among the asker and the asker's live voters
+    newest_voter: Callable[[Number], Number]  # the live voter with the greatest term in a server's configuration
     has_had_leader: Callable[[Number], Truth]  # whether any server has won the election of a term
 
     has_fixed_members: Truth  # whether no leader has appended a change
-    majority_is_live: Truth  # of the first voters
+    majority_is_live: Truth  # whether a majority of the initial voters is live
     commit_term: Callable[[Number], Number]  # the term in which a server's commit index was committed
-    failed_committer: Callable[[Number], Number]  # a server of the quorum that did it, and that is not live
+    failed_committer: Callable[[Number], Number]  # a non-live member of the quorum behind a server's commit index

@@ -1,6 +1,6 @@
-"""The safety proof: proves every obligation with Z3 and groups them into theorems.
+"""The safety proof, which proves every obligation with Z3 and groups the obligations into theorems.
 
-The safety properties follow from the invariant, so they count as proved only if every action preserves it.
+The safety properties follow from the invariant, so they count as proved only if every action preserves the invariant.
 """
 
 import time
@@ -33,7 +33,7 @@ from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 
 ProgressCallback = Callable[[int, int, str], None]
-"""Called with the number of finished obligations, their total, and the next one's key."""
+"""Called with the number of finished obligations, the total number, and the key of the next obligation."""
 
 NOT_VACUOUS = "Every action happens"
 """The name of the last theorem, which is an execution rather than a set of obligations."""
@@ -41,10 +41,10 @@ NOT_VACUOUS = "Every action happens"
 
 @dataclass(frozen=True)
 class SafetyTheorem:
-    """A line of the result table, with its obligations.
+    """A theorem, which is one row of the result table, and the obligations that prove it.
 
-    If `is_induction` is true, the theorem is part of the proof that the invariant is true of all reachable states. The
-    other theorems depend on that.
+    If `is_induction` is true, the theorem is part of the proof that the invariant holds in all reachable states. All
+    other theorems depend on that proof.
     """
 
     name: str
@@ -111,7 +111,7 @@ def prove_raft(
 ) -> SafetyProof:
     """Prove that a specification is safe for any number of servers, terms and log entries.
 
-    The proof assumes that any two quorums share a server. `prove_quorums` proves this assumption.
+    The proof assumes that an election quorum shares a server with any other quorum, which `prove_quorums` proves.
 
     Args:
         certificate: Proofs saved from an earlier run, which make this run faster. Z3 rechecks them, so a wrong
@@ -153,16 +153,15 @@ def prove_raft(
 
 
 def prove_theorem(certificate: Certificate, number: int) -> tuple[Certificate, TheoremResult]:
-    """Return the obligations of one theorem that could be proved, and its outcome."""
+    """Prove one theorem of the built-in specification in a worker, and return the proofs found and the outcome."""
     prover = Prover(RAFT, certificate, None)
     return prover.found, prover.outcome(theorems(RAFT)[number])
 
 
 def every_action_happens(specification: Specification) -> TheoremResult:
-    """Prove that the theorems are not vacuous.
+    """Check that the theorems are not vacuous, as they would be if their hypotheses were contradictory.
 
-    An execution must contain every action, and the axioms and invariants must be true in all its states. Contradictory
-    hypotheses would imply everything.
+    Example executions must contain every action, and the axioms and invariants must be true in all their states.
     """
     started = time.perf_counter()
     meaning = "The theorems are not vacuous: an example execution contains every action and satisfies all hypotheses."
@@ -187,7 +186,10 @@ def every_action_happens(specification: Specification) -> TheoremResult:
 
 
 def stated(specification: Specification, name: str) -> tuple[Specification, list[Obligation]]:
-    """Return a specification in which a derived proposition is one to prove of every state, and that obligation."""
+    """Restate the derived proposition `name` as a safety property, so that a counterexample to it can be sought.
+
+    Returns the changed specification, and a list with the obligation that the proposition holds in every state.
+    """
     derived = specification.derived
     position = next(at for at, derivation in enumerate(derived) if derivation.name == name)
     proposition = derived[position].proposition
@@ -214,7 +216,7 @@ class Prover:
         self._is_invariant = True
 
     def collect(self, results: Iterable[tuple[Certificate, TheoremResult]]) -> None:
-        """Accept the obligations that workers have proved. All others are tried again here."""
+        """Accept the proofs that workers have found. Obligations that no worker proved are tried again here."""
         for found, outcome in results:
             self._proved_by_workers.update(found)
             self._seconds_of_workers[outcome.name] = outcome.seconds
@@ -261,10 +263,11 @@ class Prover:
         return found is not None
 
     def _failed(self, outcome: TheoremResult, failed: Obligation, theorem: SafetyTheorem) -> TheoremResult:
-        """Search for a small counterexample, then longer for a proof, then for a large counterexample.
+        """Return the outcome of a theorem after the short search has failed to prove one of its obligations.
 
-        A lemma, or a step of a derivation, only helps to prove a proposition. If it fails, the proposition may still be
-        true, so the search is for a counterexample to the proposition.
+        This method looks for a small counterexample, then longer for a proof, and then for a large counterexample. A
+        lemma or a step of a derivation only helps to prove a proposition, which may be true even if the helper fails,
+        so the counterexample must violate the proposition itself.
         """
         specification = self._specification
         goals = [failed]

@@ -39,10 +39,10 @@ NO_CHANGE = Action("NoChange", "Nothing that a proposition mentions changes.", "
 
 @dataclass(frozen=True)
 class Obligation:
-    """A proposition to prove: of the initial state, of every state, or of an action.
+    """A proposition to prove about the initial state, about every state, or about an action.
 
-    `known` are the propositions about the same state that may be used besides the invariants. `part_of` is the name of
-    the derivation or action that the obligation belongs to, if there is one.
+    `known` lists the propositions about the same state that may be assumed besides the invariants. `part_of` is the
+    name of the derivation or action that the obligation belongs to, if there is one.
     """
 
     rule: Rule
@@ -58,7 +58,7 @@ class Obligation:
 
 
 def name_as_known(proposition: Proposition) -> str:
-    """Return the name of a lemma or a derived proposition among the hypotheses."""
+    """Return the name under which a lemma or a derived proposition appears among the hypotheses."""
     return f"known: {proposition.name}"
 
 
@@ -75,10 +75,10 @@ def nearby_hypotheses(specification: Specification, obligation: Obligation) -> t
 
 
 def obligations(specification: Specification) -> Iterator[Obligation]:
-    """Yield all obligations; each lemma comes before the obligations that use it.
+    """Yield all obligations, with each lemma before the obligations that use it.
 
-    An action preserves a proposition that mentions nothing that it changes: this is no obligation. A proposition on
-    such steps is proved once, of `NO_CHANGE`.
+    An action needs no obligation for a proposition if it changes nothing that the proposition mentions. To cover all
+    such actions, each proposition about steps is proved once for `NO_CHANGE`.
     """
     for proposition in specification.invariants:
         yield Obligation("initial", proposition)
@@ -93,7 +93,7 @@ def obligations(specification: Specification) -> Iterator[Obligation]:
 
 
 def obligations_of_actions(specification: Specification, known: tuple[Proposition, ...]) -> Iterator[Obligation]:
-    """Yield for each action its lemmas, then the propositions that it must preserve. `known` are the derived ones."""
+    """Yield each action's lemmas, then the propositions it must preserve. `known` lists the derived propositions."""
     goals: dict[Rule, tuple[Proposition, ...]] = {"preserved": specification.invariants, "step": specification.steps}
     mentioned = {each.name: functions_in(each.formula) for each in (*specification.invariants, *specification.steps)}
     for action in specification.actions:
@@ -143,10 +143,10 @@ def derived(
 
 
 class EncodedObligation(NamedTuple):
-    """An obligation as formulas: the axioms and the named hypotheses must imply the goal.
+    """An obligation as Z3 formulas: the axioms and the named hypotheses must imply the goal.
 
-    `constants` stand for the action's parameters, followed by those for the goal's variables. `title` is the name
-    of the proposition.
+    `constants` pairs the action's parameters, and then the goal's variables, with the Z3 constants that stand for them.
+    `title` is the name of the proposition.
     """
 
     axioms: tuple[Any, ...]
@@ -201,7 +201,7 @@ class Encoding:
         return self.symbolic.value(proposition.formula, scope)
 
     def _encode_action(self, action: Action) -> tuple[SymbolicScope, Any]:
-        """Return the states before and after an action, with its parameters, and its guard."""
+        """Return a scope with an action's parameters and the states before and after it, and the action's guard."""
         before = SymbolicScope(self.state, bindings={p.name: self.symbolic.constant(p) for p in action.parameters})
         return before._replace(after=self.symbolic.after(action, before)), self.symbolic.guard(action, before)
 

@@ -35,7 +35,7 @@ NOTHING: Mapping[str, Any] = {}
 
 
 class SymbolicScope(NamedTuple):
-    """The context for evaluating an expression: two states and the variable bindings."""
+    """The context for evaluating an expression: the states before and after a step, and the variable bindings."""
 
     state: State
     after: State = NOTHING
@@ -130,7 +130,7 @@ class Symbolic:
         return z3.ForAll(constants, formula_of(self.value(formula.body, within)), patterns=usable)
 
     def goal(self, formula: Expression, scope: SymbolicScope) -> tuple[Any, tuple[tuple[Variable, Any], ...]]:
-        """Return a formula to prove, with constants in place of its outermost quantified variables; and these."""
+        """Replace a goal's outermost quantified variables by fresh constants; return the formula and those pairs."""
         if not isinstance(formula, ForAll):
             return self.value(formula, scope), ()
         constants = tuple(self.constant(variable) for variable in formula.variables)
@@ -139,7 +139,7 @@ class Symbolic:
 
 
 def may_be_pattern(term: Any) -> bool:
-    """Return whether Z3 accepts a term as a pattern: it must consist of functions only."""
+    """Return whether a term can be a quantifier pattern, in which Z3 allows no logical operator and no if-then-else."""
     if z3.is_var(term):
         return False
     logical = (z3.Z3_OP_ITE, z3.Z3_OP_OR, z3.Z3_OP_AND, z3.Z3_OP_EQ, z3.Z3_OP_NOT)

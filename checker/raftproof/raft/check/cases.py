@@ -13,23 +13,23 @@ from raftproof.raft.process import ModelNode
 from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables
 
 KINDS = ("writes", "changes", "crashes")
-"""The events by whose terms a check is divided, in this order."""
+"""The kinds of event whose terms a case can fix, in the order in which they are used to divide a check."""
 
 MAX_PARTS = 27
-"""Cases that one division makes, unless a single event has more possible terms."""
+"""The maximum number of cases that one division creates, unless a single event has more possible terms."""
 
 
 class CountedEvent(NamedTuple):
     """An event whose term a case fixes, such as the second crash."""
 
     kind: str
-    """The field of `Counts` that counts it."""
+    """The field of `Counts` that counts this kind of event."""
     earlier: int
-    """The number of such events before it."""
+    """The number of earlier events of the same kind."""
 
 
 class CaseLabel(NamedTuple):
-    """The facts about a step, with the kind and the term of its counted event; the kind is empty if it has none."""
+    """A step's label, with the kind and the term of its event. `kind` is empty if the case fixes no such event."""
 
     inner: ActionLabel
     kind: str = ""
@@ -42,11 +42,12 @@ def events_of(bounds: Bounds) -> list[CountedEvent]:
 
 
 def terms_of(kind: str, bounds: Bounds) -> range:
+    """Return the terms in which an event of this kind can occur. Only a crash is possible in term 0."""
     return range(0 if kind == "crashes" else 1, bounds.terms + 1)
 
 
 class CaseConstraint(LabelledConstraint):
-    """Forbids the events of other cases. It has the same ghosts as the undivided check."""
+    """Enforces the bounds, and forbids events in other terms than the case fixes. It records the usual history."""
 
     def __init__(self, bounds: Bounds, case: Case) -> None:
         self._constraint = BoundsConstraint(bounds)
@@ -59,7 +60,7 @@ class CaseConstraint(LabelledConstraint):
         if label is None:
             return None
         for kind, terms in self._possible_terms.items():
-            if getattr(label, kind):  # broken rules may reach any term, and it must belong to a case
+            if getattr(label, kind):  # clamp the term: faulty rules may reach any, and every step needs a case
                 term = max(terms[0], min(before.server.current_term, terms[-1]))
                 return CaseLabel(label, kind, term)
         return CaseLabel(label)
@@ -75,7 +76,7 @@ class CaseConstraint(LabelledConstraint):
 
 
 def smaller_cases(case: Case, bounds: Bounds, counts_crashes: bool) -> list[Case]:
-    """Divide a case by the terms of its next events of one kind. Return [] if it cannot be divided."""
+    """Divide a case by fixing the terms of its next events, all of one kind. Return [] if it cannot be divided."""
     rest = [event.kind for event in events_of(bounds)[len(case) :] if counts_crashes or event.kind != "crashes"]
     parts = [case]
     for kind in rest:

@@ -1,20 +1,21 @@
-"""The route of every check of Raft, from its bounds to its verdict.
+"""The stages that every check of Raft goes through, from its bounds to its verdict.
 
 `raftproof check`, the suite, `raftproof mutants`, `raftproof fault-tolerance` and `check_raft` all take this route.
 Each stage calls the next one, and the functions below are in the same order:
 
-1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds come first. A violation or a limit
-   ends the check.
-2. **Cases** (`run_cases`). A large level is divided into cases, which run on workers. A case that runs out of memory
-   is divided again.
-3. **Deviations** (`check_case`). If the search finds a step that the specification forbids, random continuations look
-   for its consequences. If they find none, the case is searched again without the refinement.
+1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
+   bounds is a *level*. A violation, or any limit except that on depth, ends the check.
+2. **Cases** (`run_cases`). A large level is divided into *cases*, which fix the terms of some events and run on
+   workers. A case that runs out of memory is divided again.
+3. **Deviations** (`check_case`). A *deviation* is a step that the specification forbids. If the search finds one,
+   random continuations look for a violation that it causes. If they find none, the case is searched again without the
+   refinement property.
 4. **Symmetry** (`search_case`). If the rules treat the servers differently, the search is repeated without symmetry.
-5. **Searches** (`run_searches`). The search by terms comes first, wherever it applies. If it gives up, the usual
-   searches of `raftproof.engine.modes` follow, with exact counts and within the fallback bounds. Their verdict is then
-   about a narrower claim, and the result says so.
+5. **Searches** (`run_searches`). The term-by-term search comes first, wherever it applies. If it gives up, the usual
+   searches of `raftproof.engine.modes` follow. They count every event, and use the fallback bounds if there are any.
+   If they therefore establish a narrower claim, the result records that as a `Narrowing`.
 
-The suite and the mutants name all their bounds, and run one exploration on each worker. So they have one level and one
+The suite and the mutants set all their bounds, and run one exploration on each worker. So they have one level and one
 case, and enter at stage 3.
 """
 
@@ -65,9 +66,10 @@ from raftproof.raft.terms import UNCOUNTED, by_terms, narrowing_to, suits_terms,
 from raftproof.tasks import Tasks, WorkerLostError
 
 LARGE_SIZE = 24
-"""From this product of servers, terms and log entries, a search is divided among the cores. The defaults have 18.
+"""A search is divided among the cores if servers * terms * log entries is at least this. The default bounds give 18.
 
-Cases repeat the states that they share, and each starts a process, so dividing a smaller search gains nothing.
+Each case starts a process and repeats the states that it shares with others, so dividing a smaller search gains
+nothing.
 """
 
 ShowProgress = Callable[[SearchProgress], None]
@@ -75,18 +77,18 @@ ShowProgress = Callable[[SearchProgress], None]
 
 @dataclass(frozen=True)
 class RaftCheck:
-    """What to check, as plain values that can be sent to a worker. It is a `Splittable`.
+    """The description of a check, as plain values that can be sent to a worker. It implements `Splittable`.
 
     Attributes:
-        variant: The rules, usually as a name for `variant_named`. None stands for our own.
+        variant: The rules under test, usually as a name for `variant_named`. None stands for the standard rules.
         properties: The names of the properties.
         mode: The search that the user has chosen, if any.
-        code: The result of `code_of` for the variant, so that a worker or a checkpoint cannot use other code.
+        code: The hash that `code_of` returns for the variant, so that a worker or checkpoint cannot use other code.
         traces_code: Whether to measure which lines of the rules have run, which takes time.
-        tour: The name of a tour to follow, instead of all behaviours.
-        fallback: Smaller bounds with fixed candidates or cut links, for any search other than that by terms.
-        known_deviations: The kinds of forbidden steps that an earlier check of the same rules has followed up. The
-            refinement ignores them.
+        tour: The name of a tour (one long, predefined run) to follow instead of exploring all behaviours.
+        fallback: Smaller bounds, with fixed candidates or cut links, for every search but the term-by-term one.
+        known_deviations: The kinds of deviation whose consequences an earlier check of the same rules has already
+            searched for. The refinement property ignores them.
     """
 
     bounds: Bounds
@@ -119,7 +121,7 @@ class RaftCheck:
         return search_case(self, case, options)
 
     def rules(self) -> type[Raft]:
-        """Return the class of the rules. Raises UsageError if its code is not the code that the check is about."""
+        """Return the class of the rules. Raises UsageError if their code differs from the hash in `code`."""
         if self.code != code_of(self.variant):
             raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         return variant_named(self.variant)
@@ -132,10 +134,10 @@ class RaftCheck:
 def new_check(
     bounds: Bounds, variant: Variant = None, only: Sequence[str] = (), mode: Mode | None = None, symmetry: bool = True
 ) -> RaftCheck:
-    """Return a check of the properties named in `only`, by default of all that concern safety. Raises UsageError.
+    """Return a check of the properties named in `only`, or by default of all safety properties.
 
-    So that nothing holds vacuously, the check must also reach all situations that its bounds allow, and changed rules
-    must differ from ours in some step.
+    To keep the check from holding vacuously, it must also reach every situation that its bounds allow, and a `variant`
+    must differ from the standard rules in some step. Raises UsageError for an unknown variant or property.
     """
     rules = variant_named(variant)
     available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
@@ -178,7 +180,7 @@ def check_raft(
 
 
 class LevelResult(NamedTuple):
-    """A level that was started, and its result."""
+    """The bounds of a level, and the result of exploring it, which may be incomplete."""
 
     bounds: Bounds
     result: Result
@@ -186,13 +188,13 @@ class LevelResult(NamedTuple):
 
 @dataclass(frozen=True)
 class Resources:
-    """What a check may use.
+    """The limits, workers and storage that a check may use.
 
     Attributes:
-        limits: The limits on time and states are for all levels together.
+        limits: The limits of the search. The limits on time and states apply to all levels together.
         tasks: The workers that explore cases.
         threads: The number of threads for a search in this process. By default, there is one for each core.
-        cases: The least number of cases for the last level, if the user has chosen it.
+        cases: The minimum number of cases for the last level, if the user has chosen it.
         checkpoint: The directory in which finished cases are saved.
         is_distributed: Whether the workers run on other machines.
     """
@@ -206,27 +208,32 @@ class Resources:
 
 
 class CheckObserver:
-    """Is told how a check proceeds. This class ignores everything, and the command line has a subclass that prints."""
+    """Receives the progress of a check. This class ignores it all, and the command line has a subclass that prints."""
 
     def searching(self) -> AbstractContextManager[ShowProgress | None]:
-        """Return a context for a search in this process. Its value receives the progress reports."""
+        """Return a context manager that surrounds a search in this process, and provides its progress callback."""
         return nullcontext()
 
     def on_note(self, text: str) -> None:
-        """Receive a remark about the cases, such as that one was divided."""
+        """Receive a progress message about the cases, such as the outcome of one that has finished."""
 
     def on_level(self, level: LevelResult) -> None:
-        """Receive a level that has ended."""
+        """Receive the result of a level that has just ended."""
 
 
 # 1. Levels
 
 
 def plan_levels(problem: RaftCheck, named: Collection[str], only: Sequence[str] = ()) -> list[RaftCheck]:
-    """Return the checks to run, ending with `problem`. The bounds that the user has `named` are the same in all."""
-    fixed = {*named, "crashes"} if problem.goes_by_terms else named  # by terms, crashes cost nothing
-    smaller = smaller_levels(problem.bounds, fixed, only)
-    return [*(replace(problem, bounds=bounds, traces_code=False) for bounds in smaller), problem]
+    """Return one check for each level, ending with `problem`. Bounds that the user has `named` are never reduced."""
+    fixed = {*named, "crashes"} if problem.goes_by_terms else named  # term by term, crashes cost nothing
+    levels = []
+    for bounds in smaller_levels(problem.bounds, fixed, only):
+        level = replace(problem, bounds=bounds, traces_code=False)
+        if level.goes_by_terms and not problem.goes_by_terms:  # it must not allow more crashes than the last level
+            level = replace(level, mode="abstraction")
+        levels.append(level)
+    return [*levels, problem]
 
 
 def run_levels(
@@ -249,7 +256,7 @@ def run_levels(
             result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
         levels.append(LevelResult(problem.bounds, result))
         observer.on_level(levels[-1])
-        # Depth is not used up: larger bounds may have a violation within the same number of steps.
+        # Unlike time, depth is not used up: larger bounds may have a violation within the same number of steps.
         if result.counterexample or (result.limit and not result.has_reached(LimitKind.DEPTH)):
             break
     return levels
@@ -258,7 +265,10 @@ def run_levels(
 def within_remaining_limits(
     explore: Callable[[SearchLimits], Result], bounds: Bounds, limits: SearchLimits, budget: Budget, earlier_states: int
 ) -> Result:
-    """Explore with what the earlier levels have left of the limits. The result names a limit as the user gave it."""
+    """Call `explore` with the time and the states that the earlier levels have left, and return its result.
+
+    If the search reaches one of these limits, the result reports the user's original limit instead of the remainder.
+    """
     started = budget.seconds
     states_left = limits.max_states and max(1, limits.max_states - earlier_states)
     try:
@@ -287,7 +297,7 @@ def result_without_statistics(bounds: Bounds, limit: Limit, seconds: float) -> R
 def run_cases(
     level: RaftCheck, resources: Resources, observer: CheckObserver, is_last: bool, limits: SearchLimits
 ) -> Result:
-    """Explore a level: in this process, or divided into cases on workers."""
+    """Explore one level, either in this process or divided into cases that run on workers."""
     tasks = resources.tasks
     # A single case would leave nothing to resume or to distribute.
     wants_cases = bool(resources.checkpoint or resources.is_distributed)
@@ -306,7 +316,7 @@ def run_cases(
 
 
 def is_worth_dividing(level: RaftCheck) -> bool:
-    """Return whether a search is large, and would use only one core. bfs mode has threads of its own."""
+    """Return whether a search is large and would otherwise use only one core. bfs mode has its own threads."""
     bounds = level.bounds
     if bounds.candidates:  # fixed candidates make a search far smaller than its numbers suggest
         return False
@@ -321,9 +331,9 @@ def is_worth_dividing(level: RaftCheck) -> bool:
 
 
 def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
-    """Explore one case, with the `options` of `run_check`.
+    """Explore one case, passing `options` to `run_check`, and search for the consequences of any deviation.
 
-    A deviation does not end the check, unless the refinement is the only property that must always hold.
+    If the refinement is the only property that must always hold, a deviation is itself the counterexample.
     """
     if problem.fallback and not problem.goes_by_terms:
         problem = replace(problem, bounds=problem.fallback, fallback=None)
@@ -335,14 +345,18 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
         result = replace(result, properties=tuple(checked for checked in result.properties if checked.name != NAME))
     found = result.counterexample or result.deviation
-    if problem.tour and found:  # the bounds of a tour say nothing about its counterexample
+    if problem.tour and found:  # report the counts that the counterexample needs, not those of the whole tour
         bounds = tightened(Bounds.from_dict(result.bounds), variant_named(problem.variant), found.events)
         result = replace(result, bounds=bounds.to_dict())
     return result
 
 
 def follow_deviation(problem: RaftCheck, case: Case, options: dict[str, Any], first: Result, budget: Budget) -> Result:
-    """Try continuations of the deviation in `first`. If they violate nothing, search again without the refinement."""
+    """Search for a violation after the deviation that the result `first` contains.
+
+    Random continuations come first. If they violate nothing, the case is searched again without the refinement
+    property. If that finds no violation either, the returned result reports the deviation.
+    """
     deviation = first.counterexample
     assert deviation is not None
     (refinement,) = [replace(checked, verdict="deviates") for checked in first.properties if checked.name == NAME]
@@ -372,7 +386,7 @@ def follow_deviation(problem: RaftCheck, case: Case, options: dict[str, Any], fi
 
 
 def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
-    """Explore one case up to its first violation or deviation."""
+    """Explore one case up to its first violation or deviation, and start again without symmetry if that is unsound."""
     bounds, rules = problem.bounds, problem.rules()
     recovery = RecoveryMonitor(bounds, rules)
     properties = properties_of(problem, recovery)
@@ -384,16 +398,16 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
         **options,
     }
     search = partial(run_searches, problem, case, properties)
-    if RECOVERY in problem.properties:  # its random choices depend on the order of the servers
+    if RECOVERY in problem.properties:  # Recovery's random choices depend on the order of the servers
         return replace(search(symmetry=False, **options), counts=asdict(recovery.survey.counts))
     with suppress(AsymmetryError):
         return search(symmetry=problem.symmetry, **options)
-    options["fingerprints"] = False  # those with and without symmetry cannot be compared
+    options["fingerprints"] = False  # fingerprints with and without symmetry cannot be compared
     return search(symmetry=False, **options)
 
 
 def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Property]:
-    """Return the properties that a check names, except situations that its rules can never reach."""
+    """Return the properties that a check names, except membership situations if its rules have fixed members."""
     bounds, rules = problem.bounds, variant_named(problem.variant)
     runs_own_timers = RECOVERY in problem.properties and timers_of(rules) is not Timers
     known = [
@@ -412,7 +426,7 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
 
 
 def run_searches(problem: RaftCheck, case: Case, properties: Sequence[Property], **options: Any) -> Result:
-    """Search term by term if that applies, and then with the usual searches until one has a verdict."""
+    """Search term by term if that applies, and then run the usual searches until one reaches a verdict."""
     system = problem.system(case)  # new rules each time, because a search may have changed their attributes
     if not problem.goes_by_terms:
         return run_check(system, properties, **options)
@@ -436,7 +450,10 @@ def run_searches(problem: RaftCheck, case: Case, properties: Sequence[Property],
 
 
 def narrowed(result: Result, bounds: Bounds) -> Result:
-    """Return the result of a search within smaller bounds than were announced. It proves only that witnesses exist."""
+    """Mark a result as covering only `bounds`, which are smaller than the bounds that the check has announced.
+
+    A situation that was reached is also reachable in the larger bounds. Every other property becomes inconclusive.
+    """
     assert result.clock_failure is not None
     properties = tuple(
         checked if checked.witness_depth is not None else replace(checked, verdict="inconclusive")
@@ -447,7 +464,7 @@ def narrowed(result: Result, bounds: Bounds) -> Result:
 
 
 def bounds_containing(found: Counterexample, problem: RaftCheck) -> Bounds:
-    """Return the bounds of a check, with higher counts where a behaviour of the search by terms needs them."""
+    """Return the bounds of a check, with the `UNCOUNTED` bounds raised far enough to allow the behaviour `found`."""
     announced = without_counts(problem.bounds)
     if not problem.goes_by_terms or announced == problem.bounds:
         return problem.bounds

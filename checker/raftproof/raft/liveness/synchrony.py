@@ -41,14 +41,14 @@ from raftspec import properties
 LIVENESS = properties.LIVENESS.name
 
 MAX_DELIVERIES = 5_000
-"""Messages after one timeout or request. More count as an endless exchange."""
+"""The maximum number of deliveries after a timeout or request. Any more count as an endless exchange of messages."""
 
 MAX_HEARTBEATS = 50
 MAX_ATTEMPTS = 3
-"""Attempts at a transfer or a change, and election timeouts of each server."""
+"""How often a transfer or a membership change is attempted, and how often each server may campaign in one round."""
 
 FIRST_READ_ID = 10_000
-"""Above the ids of all reads that bounds allow."""
+"""The first id for this property's own reads. It is above the id of every read that the bounds can allow."""
 
 LABELS = RaftLabels()
 
@@ -56,7 +56,7 @@ Nodes = tuple[ModelNode, ...]
 
 
 class StuckError(Exception):
-    """The cluster is stuck; the text says how."""
+    """The cluster fails to recover or to serve a request. The message says how."""
 
 
 class AnsweredRead(NamedTuple):
@@ -67,7 +67,7 @@ class AnsweredRead(NamedTuple):
 
 
 class Quiet(NamedTuple):
-    """A cluster without messages in flight, and the reads that were answered on the way."""
+    """A cluster with no messages in flight, and the reads that it answered while it reached this state."""
 
     nodes: Nodes
     answered: frozenset[AnsweredRead]
@@ -78,7 +78,7 @@ class StepResult(NamedTuple):
 
     node: ModelNode
     deliveries: list[tuple[int, Deliver]]
-    """The inputs that its messages cause, each with its receiver."""
+    """The receiver and the `Deliver` input of each message that the step sends."""
     reads: list[AnsweredRead]
     outputs: tuple[core.Output, ...]
 
@@ -124,7 +124,7 @@ def leader_of(nodes: Nodes) -> core.ServerState | None:
 
 
 def why_not_applied(server: core.ServerState, leader: core.ServerState) -> str:
-    """Return the first stage of replication that keeps a server from applying the leader's whole log."""
+    """Explain why a server has not applied the leader's whole log, by naming the first stage that is incomplete."""
     if leader.commit_index < leader.log.last_index:
         return f"the leader s{leader.id} never commits its last entry"
     if (server.log.last_index, server.log.last_term) != (leader.log.last_index, leader.log.last_term):
@@ -135,9 +135,9 @@ def why_not_applied(server: core.ServerState, leader: core.ServerState) -> str:
 
 
 class SynchronousCluster:
-    """Runs a cluster on a synchronous network. Its methods raise StuckError.
+    """Runs a cluster on a synchronous network. All methods but `stuck_reason` raise StuckError if it gets stuck.
 
-    Behaviours from different states soon meet, so results are cached.
+    Runs from different states soon converge, so the results of steps and rounds are cached.
     """
 
     def __init__(self, bounds: Bounds, rules: Raft) -> None:
@@ -174,7 +174,7 @@ class SynchronousCluster:
         raise StuckError(self._missing(nodes) or f"the cluster needs {MAX_HEARTBEATS} rounds of heartbeats to recover")
 
     def _run_round(self, nodes: Nodes) -> Quiet | None:
-        """Send heartbeats, or elect a leader. Return None if nothing is missing."""
+        """Send one round of heartbeats, or elect a leader if there is none. Return None if the cluster has settled."""
         if not self._missing(nodes):
             return None
         if leader_of(nodes):
@@ -189,7 +189,10 @@ class SynchronousCluster:
         raise StuckError("no leader is elected")
 
     def _campaign(self, nodes: Nodes, pid: int) -> Quiet:
-        """Give an election timeout. Repeat it for rules that only count it, such as those with leader priorities."""
+        """Give a server election timeouts until it campaigns, or until a timeout has no effect.
+
+        One timeout may not be enough, because some rules, such as those with leader priorities, let a few pass first.
+        """
         for _ in range(MAX_TIMEOUTS):
             before = at_rest(nodes[pid])
             after = self._give(nodes, [(pid, core.ElectionTimeout())])
@@ -200,7 +203,7 @@ class SynchronousCluster:
         return after
 
     def _missing(self, nodes: Nodes) -> str | None:
-        """Return why the cluster has not settled yet, None if it has."""
+        """Return why the cluster has not settled yet, or None if it has."""
         leader = leader_of(nodes)
         if leader is None:
             return "no leader lasts"
@@ -222,14 +225,17 @@ class SynchronousCluster:
     # Requests to a cluster that has settled
 
     def _serve_requests(self, nodes: Nodes) -> None:
-        """Read and write; hand the leadership to each voter; update a member; replace the leader."""
+        """Require a settled cluster to serve reads, writes, a transfer to each voter, and membership changes.
+
+        The changes add an existing voter again, add and promote a new server, and remove the leader.
+        """
         self._read_and_write(nodes)
         leader, members = self._leader_and_members(nodes)
         for voter in sorted(members.voters - {leader}):
             self._transfer(nodes, voter)
         if self._has_fixed_members:
             return
-        self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as for a new address
+        self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as if its address had changed
         new = next(pid for pid in count() if pid not in members.members | members.removed)
         with_spare = (*nodes, self._process.initial(len(nodes)))
         nodes = self._change(with_spare, core.Change(new, core.Membership.LEARNER))
@@ -239,7 +245,10 @@ class SynchronousCluster:
         self._change(nodes, core.Change(leader, core.Membership.REMOVED))
 
     def _read_and_write(self, nodes: Nodes) -> None:
-        """Read at all members at once, and then write. A write could push a read that is stuck."""
+        """Require a read and a write at every member to succeed.
+
+        The reads are tried without the writes, because a write could unblock a stuck read and so hide the bug.
+        """
         _, configuration = self._leader_and_members(nodes)
         members = sorted(configuration.members)
         after = self._request(nodes, [(pid, core.ReadRequest(FIRST_READ_ID + pid)) for pid in members])
@@ -265,7 +274,7 @@ class SynchronousCluster:
         raise StuckError(f"a leadership transfer from s{first} to s{target} never ends")
 
     def _change(self, nodes: Nodes, change: core.Change | core.JointChange) -> Nodes:
-        """Request a change at a follower, if there is one, until it is committed."""
+        """Request a change, at a follower if there is one, until it is committed. Return the resulting cluster."""
         leader, members = self._leader_and_members(nodes)
         asked = min(members.members - {leader}, default=leader)
         applied = len(nodes[leader].applied)
@@ -278,6 +287,7 @@ class SynchronousCluster:
         raise StuckError(f"s{asked} {LABELS.input(core.ClientRequest(None, change))}, which is never committed")
 
     def _request(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
+        """Give requests to servers, and let the cluster settle. A StuckError then also names the requests."""
         asked = self._give(nodes, inputs)
         try:
             settled = self.settle(asked.nodes)
@@ -325,7 +335,7 @@ class SynchronousCluster:
 
 
 class Round(NamedTuple):
-    """The steps that some inputs cause, and the cluster before and after them; None if it got stuck on the way."""
+    """The steps that some inputs cause, and the cluster before and after. `after` is None if the cluster got stuck."""
 
     before: Nodes
     steps: list[TakenStep]
@@ -333,7 +343,7 @@ class Round(NamedTuple):
 
 
 class RecordingCluster(SynchronousCluster):
-    """Remembers its steps, to explain a violation. It is too slow for the search."""
+    """A cluster that records its steps in order to explain a violation. It is too slow to use during the search."""
 
     def __init__(self, bounds: Bounds, rules: Raft) -> None:
         super().__init__(bounds, rules)
@@ -356,7 +366,7 @@ class RecordingCluster(SynchronousCluster):
         return result
 
     def stuck_run(self) -> list[TakenStep]:
-        """Return the steps that lead to the last round. The other rounds tried other requests from the same state."""
+        """Return the steps that lead to the stuck round, without the rounds that tried other requests on the way."""
         path = self._rounds[-1:]
         for earlier in reversed(self._rounds[:-1]):
             start = path[0].before

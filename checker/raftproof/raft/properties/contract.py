@@ -1,7 +1,8 @@
 """The core's contract with its driver, beyond the specification: outputs, timers, requests and limits.
 
-Each clause yields the ways in which one step violates it, and `raftspec.properties` defines its meaning. The clauses
-never call the rules under test, because a changed rule would always agree with itself.
+Each *clause* of the contract is a function that yields the ways in which one step violates it. `CLAUSES` maps the
+descriptions in `raftspec.properties` to these functions. The clauses never call the rules under test, because a changed
+rule would always agree with itself.
 """
 
 from collections.abc import Callable, Iterator
@@ -34,13 +35,13 @@ text_of = RaftLabels().value
 
 
 class CoreCall(Struct, frozen=True):
-    """A step of the core without a crash."""
+    """One call of the core's `step` function that no crash interrupts, with the node before and after it."""
 
     bounds: Bounds
     before: ModelNode
     sender: int | None
     input: Any
-    """The message itself if there is a `sender`, else the timeout or the request."""
+    """The received message if there is a `sender`, and otherwise the timeout or the request."""
     after: ModelNode
     outputs: tuple[core.Output, ...]
 
@@ -98,7 +99,7 @@ def timer_follows_leader(call: CoreCall) -> Iterator[str]:
         if after.current_term > before.current_term and call.sent(core.RequestVote):
             yield "it starts an election, but does not reset its election timer"
     elif after == before and not (hears_leader or leads(before)):
-        # Such an input can come again and again, and so stop the only server that can win.
+        # An input that changes nothing can recur forever, and so keep the only electable server from campaigning.
         is_own_affair = isinstance(call.input, core.ElectionTimeout | core.ReadIndexResponse)
         if not (is_own_affair or any(vote.vote_granted for vote in call.sent(core.RequestVoteResponse))):
             yield "it resets its election timer, although it neither hears from its leader nor votes"
@@ -130,17 +131,21 @@ def allegiance(server: core.ServerState) -> tuple[object, ...]:
 
 
 def may_depose(call: CoreCall) -> bool:
-    """Return whether an input may end a leadership: any but a late message, or one about a vote in the same term."""
+    """Return whether the input may make a leader step down.
+
+    Vote messages need a newer term. Other messages, except forwarded requests, need at least the current term.
+    """
     if call.sender is None:
         return True
     term = call.before.server.current_term
-    if isinstance(call.input, core.ForwardedRequest):  # of any term, it may commit the leader's removal
+    if isinstance(call.input, core.ForwardedRequest):  # whatever its term, it may commit the leader's removal
         return True
     is_about_votes = isinstance(call.input, core.VoteRequest | core.VoteResponse)
     return bool(call.input.term > term if is_about_votes else call.input.term >= term)
 
 
 def has_won_pre_vote(call: CoreCall) -> bool:
+    """Return whether the server has the pre-votes of a quorum, counting its own and any that it is just receiving."""
     before = call.before.server
     granted: set[int | None] = {before.id}
     is_granted = without_own_fields(call.input) == core.PreVoteResponse(before.current_term, True)
@@ -195,12 +200,13 @@ def messages_within_limits(call: CoreCall) -> Iterator[str]:
 
 
 def latest_round(call: CoreCall, term: int) -> int:
-    """Return the last read round of a term that the server has started, or has just heard of from the leader."""
+    """Return the latest read round of `term` that the server has started, or has just heard of from the leader."""
     is_heard = isinstance(call.input, core.AppendEntries | core.InstallSnapshot) and call.input.term == term
     return max(call.before.server.read_round, call.after.server.read_round, call.input.read_round if is_heard else 0)
 
 
 def exceeds_limits(entries: core.Entries, bounds: Bounds, messages: int = 1) -> bool:
+    """Return whether the entries exceed the batch limits of this many messages. A single entry may have any size."""
     is_too_large = len(entries) > 1 and size_of(entries) > messages * bounds.batch_bytes
     return is_too_large or len(entries) > messages * bounds.batch
 
@@ -210,7 +216,11 @@ def size_of(entries: core.Entries) -> int:
 
 
 def flow_is_controlled(call: CoreCall) -> Iterator[str]:
-    """Each step keeps next_index and flow true to its messages, so these tell what earlier steps have sent."""
+    """Yield the ways in which a leader resends data needlessly, or has too much data in flight to a follower.
+
+    This clause also requires each step to record its messages in `next_index` and `flow`. So it can rely on these
+    fields to tell what earlier steps have sent.
+    """
     before = call.before.server
     after = call.after.server
     if not (leads(before) and leads(after)):
@@ -230,7 +240,7 @@ def flow_is_controlled(call: CoreCall) -> Iterator[str]:
 
 
 def repetitions(call: CoreCall, to: int, message: core.Message) -> Iterator[str]:
-    """Yield the faults of a leader's message: it has sent the content before, or will do so again."""
+    """Yield a fault if a leader's message needlessly repeats data, or if the leader fails to record it as in flight."""
     before = call.before.server
     after = call.after.server
     is_answer = call.sender == to and isinstance(call.input, core.AppendEntriesResponse)

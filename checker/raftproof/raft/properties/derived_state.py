@@ -9,8 +9,8 @@ in two ways:
 - If `start` computes a custom field from the log, taking that field from the copy must not change how the server
   campaigns and votes.
 
-A restarted server may be more cautious than a running one. So where caution is possible, a server that agrees with the
-standard rules is never blamed.
+A restarted server knows less, so it may be more cautious than a running one. Where that can explain a difference, the
+running server is not reported as long as it behaves as the standard rules would.
 """
 
 import dataclasses
@@ -80,7 +80,7 @@ def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Proper
 
 
 class RestartComparison:
-    """Compares servers with their restarted copies. `standard` has Raft's own rules for the same cluster."""
+    """Compares servers with their restarted copies. `standard` is the unmodified Raft for the same cluster."""
 
     def __init__(self, rules: Raft, standard: Raft) -> None:
         self._rules = rules
@@ -88,11 +88,11 @@ class RestartComparison:
         self._derived_fields = derived_fields(rules)
 
     def stale_fact(self, server: core.ServerState) -> str | None:
-        """Return a fact in which a server differs from its restarted copy, or None if there is none."""
+        """Describe a derived fact in which a server differs from its restarted copy. Return None if there is none."""
         restarted = self._rules.start(server.id, core.durable(server))
         if not any(self._differences(server, replace(restarted, commit_index=server.commit_index))):
             return None
-        # Some libraries use a configuration only once it is committed. Such a copy must learn of that from a leader.
+        # Some libraries use a configuration only once it is committed, so let a heartbeat tell the copy what is.
         if restarted.commit_index < server.commit_index:
             log = server.log
             heartbeat = core.AppendEntries(server.current_term, log.last_index, log.last_term, (), server.commit_index)
@@ -124,7 +124,7 @@ class RestartComparison:
                 yield call, rules.is_quorum(server, group), rules.is_quorum(restarted, group)
 
     def _stale_fields(self, server: core.ServerState, restarted: core.ServerState) -> Iterator[str]:
-        """Yield the custom fields that differ from the copy's, if that changes how the server campaigns or votes."""
+        """Describe the custom fields that differ from the restarted copy's, if they affect campaigning or voting."""
         shared = [name for name in self._derived_fields if hasattr(server, name) and hasattr(restarted, name)]
         fresh = {name: getattr(restarted, name) for name in shared if getattr(restarted, name) != getattr(server, name)}
         if not fresh:
@@ -159,7 +159,7 @@ def groups_among(servers: int) -> Iterator[frozenset[int]]:
 
 
 def election_inputs(server: core.ServerState) -> Iterator[core.Input]:
-    """Yield a timeout, a request for a vote with a log just like the server's, and one with a shorter log."""
+    """Yield an election timeout, and vote requests from candidates with an equal log and with a shorter log."""
     yield core.ElectionTimeout()
     log = server.log
     for last_index in {log.last_index, max(0, log.last_index - 1)}:
@@ -167,9 +167,9 @@ def election_inputs(server: core.ServerState) -> Iterator[core.Input]:
 
 
 def reaction(rules: Raft, server: core.ServerState, input: core.Input) -> object:
-    """Return the new term and the messages of a step, without custom fields; or the text of its exception.
+    """Return the server's term and its sent messages after an input, or the text of the exception that it raises.
 
-    A timeout is repeated until it has one of these effects, because rules may let some timeouts pass.
+    An election timeout is repeated until it changes the term or sends a message, because rules may let some pass.
     """
 
     def take_step(rules: Raft) -> core.Step:

@@ -42,7 +42,7 @@ STATE_INVARIANTS: list[Property] = []
 def invariant(
     entry: properties.RaftProperty, over: Scope, view: View | None = None, ghost_view: View | None = None
 ) -> Callable[[P], P]:
-    """Register a predicate as the check of a property of the catalogue. It must hold in every state."""
+    """Return a decorator that registers a predicate as the state invariant for an `entry` of the property catalogue."""
 
     def add(predicate: P) -> P:
         checked = always(entry.name, predicate, over, source=entry.description, view=view, ghost_view=ghost_view)
@@ -93,10 +93,10 @@ def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> boo
 
 
 def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums | None = None) -> Property:
-    """Return the property that an applied entry is never lost, for a cluster within these bounds.
+    """Return the invariant that every applied entry is on enough disks for each election quorum to include one.
 
-    The old voters alone may store an entry during joint consensus. That is safe because each
-    election needs their majority, and it happens in libraries that use a configuration only once it is applied.
+    During joint consensus, it is enough if the outgoing voters store the entry, because every election also needs a
+    majority of them. This happens in libraries that use a configuration only once it is applied.
     """
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
@@ -107,9 +107,9 @@ def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums 
 
     def are_kept_by(voters: frozenset[int], disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
         needed = majority(len(voters))
-        if quorums:  # each election quorum must have it
+        if quorums:  # every election quorum must include a server that stores the entry
             needed = len(voters) - quorums.election_size(len(voters)) + 1
-        elif bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
+        elif bounds.changes:  # another configuration may have committed it, so only require one in each majority
             needed = len(voters) - needed + 1
         return all(
             sum(disks[server][index : index + 1] == (entry,) for server in voters) >= needed
@@ -137,7 +137,7 @@ def disk_holds_durable_state(node: ModelNode) -> bool:
 def core_invariant(
     name: str, holds: Callable[[core.ServerState, CoreStep], bool], also_across_crashes: bool
 ) -> Property:
-    """Return an invariant of the core's steps as a property of the model's steps."""
+    """Convert an invariant of the core's steps to a step property. It skips crashes unless `also_across_crashes`."""
 
     def predicate(before: ModelNode, input: ModelInput | Deliver, step: Any) -> bool:
         server = step.state.server

@@ -2,9 +2,10 @@
 
 For other implementations, only the answers are checked: see `raftproof.oracle.trace.reads`.
 
-The code numbers its heartbeats, but the specification does not. Server p has `read_ack` for a pending read if it has
-answered the read's round or a later one. This mapping is correct if a read starts a new round, a follower repeats only
-the round that it has received, and a leader counts only answers of its term. These three rules are checked here, too.
+The core numbers its rounds of heartbeats, but the specification does not. The refinement mapping says that a server has
+sent the specification's `read_ack` for a pending read if it has answered that read's round or a later one. This mapping
+is correct if each read starts a new round, a follower echoes only the round that it has received, and a leader counts
+only answers from its own term. These three rules are checked here, too.
 """
 
 from collections.abc import Iterator
@@ -29,7 +30,7 @@ def evaluator_for(members: VoterSets, quorums: FlexibleQuorums | None) -> Formul
 
 
 def involves_reads(before: core.ServerState, step: core.Step) -> bool:
-    """Return False for a step that plainly has nothing to do with reads. Most steps of an exploration are such."""
+    """Return whether a step may involve reads. Most steps do not, so this quick test saves validating them."""
     after = step.state
     if before.read_round or after.read_round or after.pending_reads or after.confirmed_reads or any(after.acked_round):
         return True
@@ -48,7 +49,7 @@ def round_of(message: object) -> int:
 
 
 class ReadValidator:
-    """Validates the reads of one step. `first` is the first configuration."""
+    """Validates how one step handles reads. `first` is the cluster's initial configuration."""
 
     def __init__(
         self,
@@ -92,6 +93,7 @@ class ReadValidator:
         return [output.message for output in self._outputs if isinstance(output, core.Send)]
 
     def _check_rounds(self) -> None:
+        """Raise StepViolation if the server counts an answer that it never received, or sends an unknown round."""
         after = self._after
         for server, answered in enumerate(after.acked_round):
             if server != after.id and answered > self._acked.get(server, 0):
@@ -111,14 +113,15 @@ class ReadValidator:
                 yield core.ConfirmedRead(message.request_id, message.read_index)
 
     def _started(self) -> list[core.PendingRead]:
-        """Return the read for which a leader has chosen an index in this step, if it has."""
+        """Validate and return the read that a leader starts in this step, as a list of at most one item."""
         request = self._input
         if not (self._has_led and isinstance(request, core.ReadRequest | core.ReadIndexRequest)):
             return []
         new = [read for read in self._after.pending_reads if read not in self._before.pending_reads]
         if not new and self._after.read_round == self._before.read_round:
             return []
-        # A read that is confirmed at once is never pending. If it is also answered, its index is applied.
+        # A read that is confirmed at once is never pending. If it is also answered, the commit index stands in for its
+        # read index.
         indexes = [read.read_index for read in self._confirmations() if read.request_id == request.request_id]
         index = indexes[-1] if indexes else self._after.commit_index
         read = new[0] if new else core.PendingRead(request.request_id, self._sender, self._after.read_round, index)
@@ -129,6 +132,7 @@ class ReadValidator:
         return [read]
 
     def _confirm(self, request_id: int, index: int, pending: list[core.PendingRead]) -> None:
+        """Check the action ConfirmRead: a quorum must have answered the read's round of heartbeats, or a later one."""
         term = self._after.current_term
         rounds = [read.read_round for read in pending if read.request_id == request_id and read.read_index <= index]
         answered = {server for server, last in self._acked.items() if rounds and last >= min(rounds)}
@@ -139,6 +143,7 @@ class ReadValidator:
         self._take("ConfirmRead", messages, x=request_id, k=index, q=frozenset({self._after.id, *answered}))
 
     def _answer(self, request_id: int, confirmed: set[core.ConfirmedRead], pending: list[core.PendingRead]) -> None:
+        """Check the action AnswerRead, preceded by ConfirmRead if the read is confirmed in this same step."""
         indexes = [read.read_index for read in confirmed if read.request_id == request_id]
         chosen = [read.read_index for read in pending if read.request_id == request_id]
         if chosen and not any(index <= self._after.commit_index for index in indexes):
@@ -148,7 +153,10 @@ class ReadValidator:
         self._take("AnswerRead", {"confirmed": {(request_id, index): bool(indexes)}}, x=request_id, k=index)
 
     def _take(self, name: str, messages: dict[str, Any], **arguments: Any) -> None:
-        """Check the guards of an action on the state after the step, in which a leader has not stepped down yet."""
+        """Raise GuardViolation unless the action `name` is enabled in the state after the step.
+
+        A leader that steps down in this step without changing its term still counts as the leader.
+        """
         after = self._after
         n = after.id
         members = self._members

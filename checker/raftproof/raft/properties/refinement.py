@@ -45,7 +45,7 @@ LEADER = core.Role.LEADER
 CANDIDATE = core.Role.CANDIDATE
 
 RESPONSES = core.PreVoteResponse | core.RequestVoteResponse | core.AppendEntriesResponse
-"""For all other messages it does not matter who receives them."""
+"""The messages whose receiver matters to the specification. The cache of verdicts ignores all other receivers."""
 
 
 class Observed(NamedTuple):
@@ -60,13 +60,14 @@ class Observed(NamedTuple):
     voters: frozenset[int] = frozenset()
     """The voters of the first configuration."""
     lost_entries: int = 0
-    """The entries that it had not written yet at the crash."""
+    """The number of entries at the end of the log that the server had not yet written when it crashed."""
 
 
 def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Observed:
     """Return the observable part of a step in the model.
 
-    A crash within the step can lose a part of it. The lost part counts only if another server knows of it.
+    If the server crashes within the step, the whole step counts only if it has sent a message or finished its disk
+    writes. Otherwise only the part that has reached the disk counts.
     """
     after: ModelNode = step.state  # type: ignore[assignment]
     sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
@@ -83,9 +84,9 @@ def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Obse
 
 @lru_cache(REMEMBERED)
 def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
-    """Return a server with those fields alone that are in the specification. Its log is whole, without a snapshot.
+    """Return a server with only the fields that the specification has, and with its snapshot expanded into entries.
 
-    A leader gets a match index for each of `servers`, also for those that have not joined yet.
+    A leader's match_index is padded to the length `servers`, so that it also covers servers that have not joined yet.
     """
     leads = server.role is LEADER
     match_index = server.match_index + (0,) * (servers - len(server.match_index))
@@ -102,7 +103,7 @@ def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
 
 
 class Refinement:
-    """Validates the steps of the servers of a cluster; `servers` are its first voters, `spares` more can join."""
+    """Validates steps against the specification, for a cluster of `servers` initial voters and `spares` spares."""
 
     def __init__(self, servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> None:
         self._names = [f"s{server}" for server in range(servers + spares)]
@@ -139,7 +140,11 @@ class Refinement:
         return violation or self._violation_of_reads(before, input, step)
 
     def _violation_of_reads(self, before: ModelNode, input: Any, step: Any) -> StepViolation | None:
-        """A crash is left out: it forgets all reads, and the step that it interrupts is also validated as a whole."""
+        """Return how a step's handling of reads violates the specification, or None.
+
+        Crashes are skipped, because they discard all reads, and an interrupted step is also validated without the
+        crash.
+        """
         if before.crash_after is not None or isinstance(input, Crash):
             return None
         of_core = core.Step(step.state.server, step.outputs)
@@ -152,7 +157,7 @@ class Refinement:
         return None
 
     def actions(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> list[str]:
-        """Return the names of the actions that a step consists of, each once; none if it is not allowed."""
+        """Return the distinct names of the actions that a step consists of, or [] if the step is not allowed."""
         try:
             return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
         except StepViolation:
@@ -205,7 +210,7 @@ class Refinement:
         return None
 
     def _explain(self, observed: Observed) -> list[str]:
-        """Take and return the actions that a step consists of. Raises StepViolation if one is not possible."""
+        """Replay a step as actions of the specification, and return their names. Raises StepViolation if that fails."""
         before, received, after, sends, restarted, voters, lost_entries = observed
         name = self._names[before.id]
         first = members_of(core.Configuration(voters))
@@ -263,20 +268,20 @@ def is_refusal(message: Any, sender: core.ServerState) -> bool:
 
 
 def named_matches(state: core.ServerState, names: list[str]) -> Iterator[tuple[str, int]]:
-    """Yield the other servers' match indexes above 0."""
+    """Yield the name and the match index of every other server whose match index is above 0."""
     return ((names[p], index) for p, index in enumerate(state.match_index) if index and p != state.id)
 
 
 @lru_cache(10_000)
 def log_of(entries: core.Entries) -> SpecLog:
-    """Return the log with the terms and configurations of these entries."""
+    """Convert entries to a log of the specification, which keeps only their terms and configurations."""
     return SpecLog().followed_by(
         LogEntry(entry.term, members_of(entry.configuration) if entry.configuration else None) for entry in entries
     )
 
 
 def members_of(configuration: core.Configuration) -> TraceConfiguration:
-    """Return a configuration with the names of the servers."""
+    """Convert a configuration to the form used in traces, with server names in place of ids."""
     voters = frozenset([f"s{server}" for server in configuration.voters])
     learners = frozenset([f"s{server}" for server in configuration.learners])
     outgoing = frozenset([f"s{server}" for server in configuration.outgoing or ()])
@@ -301,10 +306,10 @@ def carried_by(message: core.Message) -> Carried:
 def check_commands(
     before: core.ServerState, received: core.Receive | None, after: core.ServerState, sends: tuple[core.Send, ...]
 ) -> None:
-    """Check the commands of entries; the actions see only their terms.
+    """Raise StepViolation if a step alters the command of an entry. The actions cannot tell, as they ignore commands.
 
-    A server has each entry from its own log or from the message, unless it leads and has appended it. It sends
-    only entries of its log. Raises StepViolation.
+    Each entry in the new log must come from the old log or from the received message, unless the server has appended it
+    as a leader. Each entry that the server sends must be in its log.
     """
     known = before.log.entries
     log = after.log.entries
