@@ -21,12 +21,12 @@ UNSAFE_MEANS = (
 
 @dataclass(frozen=True)
 class Violation:
-    """The first event that no correct system could show.
+    """The first event that could not have occurred in a correct system.
 
     Attributes:
         where: The number of the event, and its line.
         event: A description of the event.
-        rule: The violated property, or action of the specification.
+        rule: The property or the action of the specification that the event violates.
         reason: The guard that is false.
         before: The known state before the event.
         after: The state or result that the event reports.
@@ -135,7 +135,9 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
 
 
 class Doubt(NamedTuple):
-    """A skipped part of the input, or a guess about it. It is an open condition, or a gap if the user allows it.
+    """A part of the input that was skipped, or a guess that was made about the input.
+
+    A doubt is an open condition, which makes the verdict inconclusive. If the user allows the doubt, it is only a gap.
 
     Attributes:
         name: The name that `--allow` takes.
@@ -264,7 +266,7 @@ class Judgement(BaseResult):
         return join_lines(self._lines())
 
     def _passed(self, checked: str) -> str:
-        """Describe a check that found no violation, without its gaps."""
+        """Describe a check that found no violation. The description does not list the gaps."""
         if self.deviations:
             return f"no property is violated in {checked}"
         if self.gaps:

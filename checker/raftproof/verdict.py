@@ -1,12 +1,13 @@
 """The verdicts that all commands share, and the one rule that decides between them.
 
-**A verdict is positive only if nothing that the command has seen contradicts or conditions it.** No result stores its
-verdict. Each result type reports a `Conclusion`: the claim that was asked for, what was established, and what remains
-open. The verdict, the JSON document, the JUnit file and the exit code are all computed from that conclusion.
+**A verdict is positive only if the command has seen nothing that contradicts the claim or leaves part of it open.** No
+result stores its verdict. Instead, each result type reports a `Conclusion`: the claim that was asked for, what was
+established, and what remains open. The verdict, the JSON document, the JUnit file and the exit code are all computed
+from that conclusion.
 
-Three things are not open conditions, because they are part of the claim: the stated assumptions of a theorem, the
-bounds that were announced or requested, and *gaps*, which note what an input did not exercise, although the whole
-input was checked.
+Three things do not count as open conditions, because they are part of the claim: the stated assumptions of a theorem,
+the bounds that were announced or requested, and *gaps*. A gap is something that an input did not exercise, even though
+the whole input was checked.
 """
 
 from abc import ABC, abstractmethod

@@ -76,7 +76,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
 
 
 class Executed(NamedTuple):
-    """An event, the state of its server before it, the message that it has delivered, and the steps that followed."""
+    """An executed event, with its server's previous state, the delivered message, and the resulting steps."""
 
     event: ClusterEvent
     before: TraceState
@@ -116,11 +116,11 @@ class AdapterCluster:
         start: The steps that the servers took when the run began.
         executed: The events that have been executed, with their results.
         steps: All reported steps.
-        step_deviations: The false guards of the steps that have any, by the step's position in `steps`.
+        step_deviations: For each step that violated a guard, its deviations. The key is the step's index in `steps`.
         requests: All requests to the adapter.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
         promises: The optional duties that the adapter has promised for this run.
-        duties: Checks and counts what the servers must do. Each neglect is also among the deviations of its event.
+        duties: Checks and counts what the servers must do. A neglected duty also counts as a deviation of its event.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
         traceback: If the last response was a failure, its traceback.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
@@ -328,7 +328,7 @@ class AdapterCluster:
         return (event.server in self.crashed) == (event.do == "restart")
 
     def _ask(self, event: ClusterEvent, message: Message | None) -> None:
-        """Send the last request to the adapter, and handle each of the three kinds of response."""
+        """Send the newest of `requests` to the adapter, and handle the response: steps, an error or "unsupported"."""
         self.traceback = ()
         response = ask_adapter(self.adapter, self.requests[-1])
         if response.error is not None:
@@ -466,7 +466,7 @@ def request_name(event: ClusterEvent) -> str:
 
 
 def mismatch(event: ClusterEvent, steps: Sequence[TraceStep], delivered: Message | None) -> str:
-    """Return why the steps in a response do not belong to its request; "" if they do."""
+    """Return the reason why the steps in a response do not match the request, or "" if they match."""
     do = request_name(event)
     received = 0
     for step in steps:

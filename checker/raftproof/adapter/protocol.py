@@ -52,7 +52,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
 
 
 class RunMode(NamedTuple):
-    """A switch of `ClusterOptions`: the capability that it requires, and its name in reports."""
+    """Describes one on/off field of `ClusterOptions`: the capability that it requires, and its name in reports."""
 
     capability: Capability
     title: str
@@ -87,7 +87,10 @@ NO_OPTIONS = ClusterOptions()
 
 
 def single_entries(can: Collection[str]) -> ClusterOptions:
-    """Ask for one entry in a message, if the adapter can. That gives the most moments at which a link can be cut."""
+    """Return options that limit each message to one entry, if the adapter supports such a limit.
+
+    Smaller messages give a test more points at which it can cut a link.
+    """
     return ClusterOptions(batch=1 if "batch" in can else None)
 
 
@@ -111,7 +114,7 @@ class ClusterSetup(NamedTuple):
         return self.members + self.spares
 
     def resized(self, members: int, spares: int = 0) -> "ClusterSetup":
-        """Return the setup with these numbers of servers, which are named from "1" on."""
+        """Return a copy of the setup with the given numbers of members and spares, named "1", "2" and so on."""
         names = server_names(members + spares)
         return self._replace(members=names[:members], spares=names[members:])
 
@@ -256,7 +259,7 @@ class UnsupportedSetupError(AdapterError):
 
 
 class StoppedError(Exception):
-    """Raised when an adapter ends, or closes its output, during a run. The text says which."""
+    """Raised when an adapter exits or closes its output during a run. The error message says what happened."""
 
 
 class Adapter(Protocol):
@@ -265,9 +268,10 @@ class Adapter(Protocol):
     name: str
 
     def ask(self, request: Mapping[str, Any]) -> Any:
-        """Send a request; return the response as plain JSON values.
+        """Send a request, and return the response as plain JSON values.
 
-        Raises StoppedError, AdapterError, and NoResponseError after a timeout: the adapter may be slow or blocked.
+        Raises StoppedError if the adapter has stopped, and AdapterError if it breaks the protocol. Raises
+        NoResponseError after a timeout, which means that the adapter is slow or blocked.
         """
 
 
@@ -310,7 +314,10 @@ def shown(said: Any) -> str:
 
 
 def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
-    """Send "begin"; return a response with a header. Raises AdapterError, such as UnsupportedSetupError."""
+    """Send "begin", and return the response, which is guaranteed to contain a trace header.
+
+    Raises AdapterError if the run cannot begin, or its subclass UnsupportedSetupError if the setup is not supported.
+    """
     try:
         response = ask_adapter(adapter, setup.request())
     except StoppedError as error:

@@ -87,16 +87,18 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         sampled: Summaries of the scripted runs and the random runs.
         played: The tapes that the adapter has played in its own process, in addition to `sampled`.
         corpus: The tapes that have reached rare states. Pass it to the next run, which continues from them.
-        restored_features: The number of abstract states in the corpus from which this run has continued.
+        restored_features: The number of abstract states in the saved corpus that this run started from.
         sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and recovery tests.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved run or only ran the self-check.
-        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` steps were
-            checked against the specification and the safety properties; `queue_steps[False]` steps, only for safety.
+        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` counts the steps
+            that were checked against both the specification and the safety properties. `queue_steps[False]` counts the
+            steps that were checked only against the safety properties.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
-        duty_counts: How often each duty fell due, by its name, whether it applied to the run, and whether it was met.
-            A duty does not apply if the adapter has not promised it, or lacks the capability that implies it.
+        duty_counts: How often each duty fell due. Each key consists of the duty's name, whether the duty applied to the
+            run, and whether it was met. A duty does not apply if the adapter has not promised it, or lacks the
+            capability that implies it.
         idle_duties: The duties that apply to the adapter, but never fell due, and so were not tested.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
@@ -227,7 +229,10 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
 def deviations_of(
     examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], baseline: Sequence[BaselineEntry]
 ) -> tuple[Deviation, ...]:
-    """Return one deviation per guard. It is allowed if the baseline accepts every kind that occurred for the guard."""
+    """Return one example deviation for each guard.
+
+    The example is marked as allowed if the baseline accepts every kind of deviation that occurred for that guard.
+    """
     deviations = []
     for guard, example in sorted(examples.items()):
         kinds = [kind for kind in counts if kind.guard == guard]
@@ -316,7 +321,10 @@ def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
 
 
 def undecided_explorations(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the explorations that are unsound, and a single requested exploration that did not finish."""
+    """Yield the reasons why explorations leave the verdict undecided.
+
+    An exploration does so if it is unsound, or if it was the only one requested and did not finish.
+    """
     for exploration in judgement.explorations:
         if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
             yield exploration.reason
@@ -326,9 +334,9 @@ def undecided_explorations(suite: AdapterSuite, judgement: AdapterJudgement) -> 
 
 
 def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
-    """Yield an open condition for each method that --only asked for, but of which nothing ran.
+    """Yield a reason for an inconclusive verdict for each method that --only selected, but that ran no tests.
 
-    The default suite asks only for whatever the adapter supports, so a missing method is a gap there.
+    Without --only, the suite runs whatever the adapter supports, so a method that did not run is merely a gap.
     """
     plan = suite.plan
     if plan.single is not None or set(plan.methods) == set(METHODS):

@@ -59,7 +59,7 @@ class Execution:
         return TakenEvent(move, before, changed)
 
     def _move(self, event: Event, before: Value) -> LocalMove | None:
-        """Return the move of an event, None if it is not possible. A loss is a move without a step."""
+        """Return the move for an event, or None if the event is impossible. Losing a message is a move with no step."""
         pid, input, lost = event
         if event.envelope is None:
             is_possible = not lost and input in self.semantics.inputs(pid, before)
@@ -78,10 +78,10 @@ class Execution:
 
 
 class InputKinds:
-    """Groups inputs by kind, and remembers the last input taken of each kind.
+    """Groups inputs by kind, and remembers which input of each kind was taken last.
 
-    Inputs of a kind are often numbered and only possible in order, such as a client's requests. So the input after the
-    last one is tried first.
+    The inputs of one kind are often numbered and must be taken in order, as a client's requests are. So `next` suggests
+    the input that follows the one taken last.
     """
 
     def __init__(self, semantics: Semantics) -> None:
@@ -90,7 +90,7 @@ class InputKinds:
         self._next_position: dict[Value, int] = {}
 
     def by_kind(self, pid: int, local: Value) -> dict[Value, list[Value]]:
-        """Return the inputs of a process in a state by kind, in the process's own order."""
+        """Return the inputs of process `pid` in state `local`, grouped by kind. Each group keeps its original order."""
         if (pid, local) not in self._grouped:
             if len(self._grouped) > MAX_CACHED_INPUT_GROUPS:
                 self._grouped.clear()
@@ -101,7 +101,7 @@ class InputKinds:
         return self._grouped[pid, local]
 
     def next(self, kind: Value, inputs: list[Value]) -> Value:
-        """Return the input of a kind that follows the last one taken."""
+        """Return the item of `inputs` that follows the most recently taken input of this kind."""
         return inputs[self._next_position.get(kind, 0) % len(inputs)]
 
     def record(self, taken: TakenEvent) -> None:

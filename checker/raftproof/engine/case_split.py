@@ -68,7 +68,10 @@ def run_task(task: CaseTask) -> Result:
 
 
 def lacks_memory(result: Result | None) -> bool:
-    """Return whether a case was too large. A worker that dies in every attempt probably lacks memory too."""
+    """Return whether a case ran out of memory without finding a violation.
+
+    `result` is None if the case's worker died in every attempt. That counts too, because the likely cause is memory.
+    """
     return result is None or (result.has_reached(LimitKind.MEMORY) and not result.counterexample)
 
 
@@ -106,7 +109,7 @@ class Checkpoint:
     def save(self, case: Case, memory: int | None, result: Result) -> None:
         """Save a result if the case is complete or ran out of memory, because a new run would end in the same way.
 
-        A violation or a deviation is not saved, because it contains values of the model, which cannot be encoded.
+        A result with a violation or a deviation is not saved, because the model values in it cannot be encoded.
         """
         if result.complete and not (result.counterexample or result.deviation):
             self._unsaved[self._file_name(case, None)] = result
@@ -188,9 +191,10 @@ class CaseSplit:
         return combined([results[case] for case in sorted(results)], stop, self._budget.seconds)
 
     def _shortest_violation(self, found: Counterexample) -> Results | None:
-        """Search again, so that the counterexample does not depend on which case has finished first.
+        """Search again for the shortest counterexample, so the result does not depend on which case finished first.
 
-        The undivided check comes first. If it is too large, its parts are searched to the depth of the known violation.
+        The search goes no deeper than the known counterexample `found`. It starts with the undivided system, and
+        divides the system into cases only if it runs out of memory. Return None if the search finds no counterexample.
         """
         self._note(f"{found.violated} is violated; searching all cases for the shortest counterexample")
         results: Results = {WHOLE: None}
@@ -240,7 +244,10 @@ class CaseSplit:
         return [part for case in cases for part in self._problem.parts(case)]
 
     def _can_divide(self, case: Case) -> bool:
-        """Return whether a case has parts, and the memory limit leaves room for more than Python and its libraries."""
+        """Return whether a case can be divided into parts that might fit into memory.
+
+        Dividing does not help if Python and its libraries alone would use up the memory limit.
+        """
         return bool(self._problem.parts(case)) and (self._limits.max_memory or math.inf) > MIN_CASE_BYTES / 2
 
     def _run_all(
@@ -284,7 +291,7 @@ def outcome_text(result: Result | None) -> str:
 
 
 def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: str = "cases") -> Result:
-    """Merge the results of all cases into one result. `stop` is the reason why any case has no result."""
+    """Merge the results of all cases into one result. If some cases have no result, `stop` gives the reason."""
     results = [result for result in cases if result]
     if len(cases) == 1:
         return replace(results[0], seconds=seconds)
@@ -337,7 +344,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
 
 
 def precedence(result: Result) -> tuple[float, ...]:
-    """Return a sort key that puts the shortest counterexample first, or else the shortest deviation."""
+    """Return a key that sorts results by the length of their counterexample, then by the length of their deviation."""
     return tuple(found.length if found else math.inf for found in (result.counterexample, result.deviation))
 
 

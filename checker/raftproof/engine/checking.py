@@ -134,14 +134,14 @@ def run_check(
     first_attempt: Callable[[SearchOptions], SearchAttempt] | None = None,
     **limits: Any,
 ) -> Result:
-    """Implement `check`, with further parameters that are not public because some can make a verdict unsound.
+    """Implement `check`. The extra parameters are not public, because some of them can make a verdict unsound.
 
-    - `fingerprints`: compute `Result.fingerprints`.
-    - `measure_coverage` receives the explored steps as (pid, state, input), and returns `Result.covered`.
-    - `tour`: explore only this behaviour, and each single step that leaves it.
-    - `first_attempt` returns a search to make before the usual ones. The caller guarantees that its system has all
-      behaviours that the verdict is about.
-    - `limits` are the fields of `SearchLimits`.
+    - `fingerprints`: Whether to compute `Result.fingerprints`.
+    - `measure_coverage`: Receives the explored steps as (pid, state, input), and returns `Result.covered`.
+    - `tour`: A behaviour to follow. The search explores only this behaviour, and each single step that leaves it.
+    - `first_attempt`: Returns a search to run before the usual searches. The caller guarantees that the system of
+      this search includes every behaviour that the verdict covers.
+    - `limits`: The fields of `SearchLimits`.
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
@@ -166,7 +166,7 @@ def run_check(
 def _decide(
     attempts: Sequence[SearchAttempt], properties: Sequence[Property], tour: Tour | None, bounds: dict[str, Any]
 ) -> tuple[Engine, Result]:
-    """Make the attempts in order, until one reaches a verdict or a limit."""
+    """Run the searches in `attempts` one after another, until a search reaches a verdict or a limit."""
 
     def new_engine(attempt: SearchAttempt) -> Engine:
         if attempt.mode == "tour":
@@ -351,7 +351,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
 
 
 def _vacuity(engine: Engine, is_inert: bool) -> str | None:
-    """Return why a complete search without a violation shows nothing, or None if its verdict is meaningful."""
+    """Return the reason why a complete search without a violation is vacuous, or None if its verdict is meaningful."""
     variables = variables_of(engine.semantics.system)
     if is_inert and variables is None:
         return NO_TRANSITION
@@ -399,7 +399,10 @@ def _unused(engine: Engine) -> tuple[Unused, ...]:
 
 
 def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:
-    """Return the steps that the constraint has allowed, except permuted steps that only verify the symmetry."""
+    """Return the explored steps that the constraint allowed, as (pid, state, input).
+
+    Permuted steps that were executed only to verify the symmetry are left out.
+    """
     evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
     answers = engine.answers()
     steps = [(pid, before, input) for pid, before, input in answers.steps if (before, input) in evaluated]

@@ -18,16 +18,17 @@ NEVER_TRUE = "the goal is false in every reachable state: is it misspelt?"
 
 
 class FirstViolation(NamedTuple):
-    """The property that a behaviour violates first, and the number of events that this takes."""
+    """The first violation in a behaviour: the number of events that lead to it, and the violated property's name."""
 
     length: int
     name: str
 
 
 def execute(semantics: Semantics, events: Sequence[Event], start: GlobalState | None = None) -> list[Successor] | None:
-    """Execute events from `start` or the only initial state; return their results, or None if one is impossible.
+    """Execute a sequence of events, and return the result of each event.
 
-    The result is also None if any event but the last raises an exception.
+    Execution begins in `start`, which defaults to the only initial state. Return None if an event is impossible, or if
+    any event except the last raises an exception.
     """
     execution = Execution(semantics, start)
     executed: list[Successor] = []
@@ -92,9 +93,9 @@ def trapped(found: Counterexample, network: Network, has_goal: bool) -> Countere
 def explained(
     found: Counterexample, properties: Sequence[Property], semantics: Semantics | None = None
 ) -> Counterexample:
-    """Add the property's explanation of the last step or state, if it has one.
+    """Return the counterexample with an explanation of its last step or state, if the violated property provides one.
 
-    Without `semantics`, a violation by the start of a process is not explained.
+    If a process violates a step property at startup, the violation can be explained only if `semantics` is given.
     """
     violated = next((checked for checked in properties if checked.name == found.violated), None)
     if violated is None:
@@ -116,7 +117,7 @@ def explained(
 
 
 def _start_explanation(violated: Property, semantics: Semantics) -> str | None:
-    """Return why the start of a process breaks a property of steps."""
+    """Explain how a process violates a step property at startup. Return None if no process does."""
     for pid, start in semantics.first_steps:
         if not violated.predicate(start.state, START, start):
             return violated.explanation(start.state, START, start) or f"process {pid} starts with {start}"

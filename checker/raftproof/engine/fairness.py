@@ -29,14 +29,14 @@ class Lasso(NamedTuple, Generic[Label]):
 
 
 class StemNode(NamedTuple):
-    """A state, and whether the path to it contains a trigger that no goal state has followed yet."""
+    """A state on the stem of a lasso. `is_due` says whether the path so far has a trigger with no goal after it."""
 
     state: int
     is_due: bool
 
 
 class LoopNode(NamedTuple):
-    """A state on a loop under construction, and the actions that the loop must still take or disable to be fair."""
+    """A state on the loop that is being built. To be fair, the loop must still take or disable each action in `due`."""
 
     state: int
     due: frozenset[Action]
@@ -72,15 +72,16 @@ def shortest_path(
 
 
 class FairSearch(Generic[Label]):
-    """Finds fair behaviours. States are numbers, and an edge is a label and the state after it.
+    """Finds fair behaviours in a graph. States are numbers, and each edge is a pair (label, target state).
 
     Args:
         starts: The initial states.
         edges: Returns the edges from a state.
-        actions_of: Returns the fair actions that the edge with a label takes from a state.
+        actions_of: Given a state and the label of one of its edges, returns the fair actions that this edge takes.
         strong: The actions with strong fairness.
-        cut_off: The states whose edges are unknown. No behaviour may stay in them, but an edge that leads to one still
-            enables its actions, so every behaviour that is found is also fair in the complete graph.
+        cut_off: The states whose outgoing edges are unknown. A behaviour may not stay in such a state. However, the
+            actions of an edge into such a state still count as enabled, so every behaviour that is found is also fair
+            in the complete graph.
     """
 
     def __init__(
@@ -101,7 +102,10 @@ class FairSearch(Generic[Label]):
         return state in self._starts
 
     def never_reaching(self, is_trigger: Callable[[int], bool], goals: Sequence[bool]) -> Lasso[Label] | None:
-        """Return a fair behaviour in which no goal follows a trigger, with a shortest stem; None if there is none."""
+        """Return a fair behaviour that reaches a trigger state, and from then on never reaches a goal state.
+
+        The returned lasso has the shortest possible stem. Return None if there is no such behaviour.
+        """
         component_of = self._component_of({state for state, is_goal in enumerate(goals) if not is_goal}, goals)
 
         def node_at(state: int, was_due: bool) -> StemNode:
@@ -160,7 +164,8 @@ class FairSearch(Generic[Label]):
     def _loop(self, entry: int, component: set[int], goals: Sequence[bool]) -> list[Label]:
         """Return a fair loop from `entry` that stays in `component`, and visits a state in which the goal is false.
 
-        The loop is built greedily: it always goes to the nearest step that takes or disables an action that is due.
+        An action is *due* if fairness still requires the loop to take or disable it. The loop is built greedily, by
+        always going to the nearest step that takes or disables a due action.
         """
         strong = {action for state in component for action in self._enabled(state) if action in self._strong}
 

@@ -47,7 +47,8 @@ class Vertex(NamedTuple):
 class Behaviours(ABC, Generic[Label]):
     """A graph of all states, on which liveness and deadlock are decided. Vertices are numbers, and edges have labels.
 
-    `check` builds an `EventGraph` after the search, unless the engine has kept its graph and implements this class.
+    An engine that keeps its own graph implements this class. For any other engine, `check` builds an `EventGraph` after
+    the search.
     """
 
     semantics: Semantics
@@ -160,7 +161,7 @@ class EventGraph(Behaviours[Event]):
         return self._without_ignored(self._states[start], frozenset(pending))
 
     def _after(self, vertex: Vertex, successor: Successor) -> tuple[Vertex, list[Event]]:
-        """Return the vertex after an event, and the deliveries that are ignored there."""
+        """Return the vertex that an event leads to, and the deliveries that `_without_ignored` makes afterwards."""
         event, step, state, _ = successor
         # A duplicate that changes nothing could only make more messages pending, which never helps to avoid a goal.
         if state is None or (state == vertex.state and event.envelope and event.envelope not in vertex.pending):
@@ -171,10 +172,10 @@ class EventGraph(Behaviours[Event]):
         return self._without_ignored(state, (vertex.pending - {event.envelope}).union(sent))
 
     def _without_ignored(self, state: GlobalState, pending: frozenset[Envelope]) -> tuple[Vertex, list[Event]]:
-        """Deliver the pending messages that have no effect now, and return the vertex and these deliveries.
+        """Deliver the pending messages that have no effect in `state`. Return the resulting vertex and the deliveries.
 
-        No violation is lost: the delivery satisfies fairness without making progress, and a duplicate can still have an
-        effect later. Delivering at once also keeps the graph small.
+        This hides no violation, because such a delivery satisfies fairness without making progress, and a duplicate of
+        the message can still have an effect later. Delivering these messages immediately also keeps the graph small.
         """
         ignored = []
         for to, sender, message in pending:
@@ -214,7 +215,10 @@ class EventGraph(Behaviours[Event]):
         return self._states
 
     def _is_stuck(self, start: int) -> bool:
-        """Return whether only a duplicate can change the state. A message that was sent again is not a duplicate."""
+        """Return whether the state can never change unless a duplicate message is delivered.
+
+        A message that a process has sent again does not count as a duplicate.
+        """
 
         def edges(state: int) -> Iterator[Edge]:
             for event, to in self.edges(state):

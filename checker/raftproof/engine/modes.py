@@ -41,7 +41,7 @@ duplicating network a single state may have thousands of deliveries.
 
 
 class SearchAttempt(NamedTuple):
-    """One of the searches that a check makes, if all searches before it have given up."""
+    """One search in the sequence that a check tries. It runs only if all earlier searches have given up."""
 
     mode: Mode | Literal["tour"]
     system: System
@@ -83,8 +83,8 @@ def attempts_for(
 def may_merge_states(system: System, properties: Sequence[Property]) -> bool:
     """Return whether states that differ only in their messages may be merged.
 
-    That is sound if messages never leave the network, so that more messages only add behaviours, and if no property
-    needs the exact state graph.
+    Merging is sound under two conditions. First, messages never leave the network, so extra messages can only add
+    behaviours. Second, no property needs the exact state graph.
     """
     return system.network is Network.DUPLICATING and not any(checked.kind.needs_all_states for checked in properties)
 

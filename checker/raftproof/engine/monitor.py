@@ -120,7 +120,7 @@ class Monitor:
         return None
 
     def _passes(self, before: Value, input: Value, step: Step) -> bool:
-        """Return whether all step predicates return exactly True. This shortcut saves the calls of their wrappers."""
+        """Return whether all step predicates return exactly True. For speed, this bypasses `Property.says`."""
         try:
             return all(predicate(before, input, step) is True for predicate in self._step_predicates)
         except Exception:  # `Property.says` reports it

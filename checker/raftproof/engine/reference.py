@@ -183,10 +183,10 @@ class ReferenceSearch:
                 return
 
     def _after_loss(self, state: GlobalState) -> GlobalState:
-        """Return the state from which the goal must be reachable: on a duplicating network, without any messages.
+        """Return the state from which the goal must be reachable for `state` to count as recoverable.
 
-        That network has no loss events, so this method loses all messages at once. Searching from the empty network is
-        enough, because additional messages only add behaviours.
+        This is `state` itself, except on a duplicating network. That network has no loss events, so this method removes
+        all messages at once. Searching from the empty network is enough, because extra messages only add behaviours.
         """
         is_set = self.semantics.system.network is Network.DUPLICATING
         return state._replace(network=frozenset()) if is_set else state
@@ -214,7 +214,10 @@ class ReferenceSearch:
     def _trap(
         self, evaluator: StateEvaluator, predecessors: dict[GlobalState, list[GlobalState]]
     ) -> GlobalState | None:
-        """Return the state of least depth whose `_after_loss` state cannot reach the goal, or None if there is none."""
+        """Return a trap of the lowest depth, or None if there is no trap.
+
+        A state is a trap if the goal is unreachable from `_after_loss(state)`.
+        """
         can_reach = {state for state in predecessors if evaluator.is_true_somewhere(state)}
         unexplored = list(can_reach)
         while unexplored:

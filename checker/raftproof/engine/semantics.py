@@ -38,7 +38,10 @@ class Successor(NamedTuple):
 
 
 class LocalMove(NamedTuple):
-    """The result of an input for one process, given the ghost (the constraint's state). No other process matters."""
+    """The result of one process handling an input.
+
+    The result may depend on the ghost (the constraint's state), but never on the other processes.
+    """
 
     event: Event
     step: Step | None
@@ -261,15 +264,15 @@ class Semantics:
         return tuple([Envelope(to, sender, message) for to, message in sends])
 
     def _number(self, envelope: Envelope) -> int:
-        """Number envelopes in the order of their first sending, which does not depend on hashes."""
+        """Return an envelope's number. Numbers follow the order of sending, so they do not depend on hashes."""
         return self._numbers.setdefault(envelope, len(self._numbers))
 
 
 def ghost_after(answer: Value) -> Value | None:
-    """Convert a constraint's answer into the ghost after a step, or None if the answer is FORBID.
+    """Convert a constraint's answer into the ghost after a step. Return None if the answer is FORBID.
 
-    Raises ModelError if the answer is None. Otherwise a forgotten `return` would forbid every step, and every property
-    would hold.
+    Raises ModelError if the answer itself is None. Without this check, a forgotten `return` in the constraint would
+    forbid every step, and every property would hold.
     """
     if answer is None:
         raise ModelError("the constraint returned None after a step: return the ghost, or FORBID to exclude the step")

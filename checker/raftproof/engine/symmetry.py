@@ -91,10 +91,13 @@ def permutations_of(system: System) -> Iterator[Permutation]:
 class Symmetry:
     """The permutations of a system's processes, or only the identity if symmetry is not used.
 
-    The identity is number 0 in `permutations`. `step_probes` lists the numbers of the permutations under which steps
-    are executed again: all other permutations in a small system, and all swaps of two processes in a larger one. If
-    `tells_steps_apart` says that step properties may depend on process names, it always lists all other permutations.
-    With `System.audit`, the engines verify the remaining permutations after the search.
+    The identity is number 0 in `permutations`. To verify the symmetry, the engines execute each step again under the
+    permutations whose numbers are in `step_probes`. In a small system, these are all permutations except the identity.
+    In a larger system, they are only the swaps of two processes; with `System.audit`, the engines verify the remaining
+    permutations after the search.
+
+    Pass `tells_steps_apart=True` if a step property may depend on process names. `step_probes` then lists all
+    permutations except the identity, whatever the size of the system.
     """
 
     def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
@@ -112,7 +115,7 @@ class Symmetry:
         self.generators = list(generators(system)) if self.is_used else []
 
     def products(self, first: int) -> list[int]:
-        """Return, for each permutation, the number of the composition that applies `first` and then that one."""
+        """Return, for each permutation `p`, the number of the permutation that applies `first` and then `p`."""
         if first not in self._products:
             done = self.permutations[first]
             self._products[first] = [self.number_of[compose(second, done)] for second in self.permutations]
@@ -157,7 +160,7 @@ class Symmetry:
             self.refuse("the processes start differently")
 
     def verify_inputs(self, pid: int, local: Value, inputs: tuple[Value, ...]) -> None:
-        """Raise AsymmetryError unless a permuted process has the same inputs, permuted."""
+        """Raise AsymmetryError unless permuting a process's state permutes its inputs in the same way."""
         for permutation in [self.permutations[number] for number in self.step_probes]:
             permuted = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
             if permuted != {self.value(input, permutation) for input in inputs}:
@@ -168,7 +171,10 @@ class Symmetry:
         raise AsymmetryError(f"{text}; {REMEDY}")
 
     def is_permuted(self, step: Step | None, permutation: Permutation, permuted: Step | None) -> bool:
-        """Return whether permuting `step` yields the state and messages of `permuted`, in any equivalent order."""
+        """Return whether permuting `step` yields the state and the messages of `permuted`.
+
+        The order of the messages matters only if the network preserves it.
+        """
         if step is None or permuted is None:
             return step is permuted
         sends = tuple([Send(permutation[to], self.value(message, permutation)) for to, message in step.sends])
@@ -179,6 +185,6 @@ class Symmetry:
 
 
 def comparable(step: Step, network: Network) -> tuple[Value, Contents]:
-    """Return the state and messages of a step, in a form that keeps the order of messages only if the network does."""
+    """Return the state and messages of a step, in a form that omits any message order that the network ignores."""
     envelopes = (Envelope(to, 0, message) for to, message in step.sends)
     return step.state, after_send(NETWORKS[network], frozenset(), envelopes)

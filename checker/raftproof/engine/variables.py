@@ -169,7 +169,10 @@ class VariablesSearch(Behaviours[int]):
         self._first_edge.append(len(self._targets))
 
     def _take(self, source: int, action: int, after: Value) -> str | None:
-        """Add an edge, unless it changes nothing; return the name of a property that the step or new state violates."""
+        """Add the edge from `source` to the state `after`, unless the step changes nothing.
+
+        If the step or a new state violates a property, return the property's name instead of adding the edge.
+        """
         broken = None
         if self._checks_steps:
             name = self._process.names[action]
@@ -207,7 +210,10 @@ class VariablesSearch(Behaviours[int]):
         return self._process.names[self._actions[edge]], self._states[self._targets[edge]]
 
     def _replay(self, name: str, start: int, path: Sequence[int], *last: tuple[str, Value]) -> Counterexample:
-        """Execute a path again, followed by the (action, successor) in `last`, and return it as a counterexample."""
+        """Execute a path again, and return it as a counterexample to the named property.
+
+        `last` contains any further steps to execute after the path, as (action, successor) pairs.
+        """
         state = self._states[start]
         events = []
         for action, after in (*map(self._transition, path), *last):

@@ -157,7 +157,11 @@ def judge_history(
 
 
 def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
-    """Return a judgement that has no violation with its inconclusive reasons added or, if there are none, its gaps."""
+    """Add the caveats to a judgement that found no violation.
+
+    If there are open conditions, which make the verdict inconclusive, only they are added. Otherwise, the gaps are
+    added.
+    """
     conditions = (*judgement.open_conditions, *open_doubts(judgement.doubts, allow))
     if conditions:
         return replace(judgement, open_conditions=conditions, gaps=())
@@ -166,7 +170,11 @@ def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Col
 
 
 def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:
-    """Return the violation that was being explained at Ctrl-C, or else an inconclusive judgement."""
+    """Return the judgement to report after Ctrl-C.
+
+    If a violation was already established and was only being explained, it is reported. Otherwise, the judgement is
+    inconclusive.
+    """
     # If the times contradict the order of the lines, a violation in one of the two orders is not yet a verdict.
     if isinstance(interrupt, JudgeInterrupt) and in_order_of_time(blank.history) is None:
         assert isinstance(interrupt.judgement, HistoryJudgement)
@@ -202,9 +210,10 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
 
 @dataclass(frozen=True)
 class HistoryJudge:
-    """Runs the checks under shared limits. Each check takes an accepting judgement and returns it with any findings.
+    """Runs the checks of a history, which all share the same limits.
 
-    `value_text` writes a value in the format of the history, for advice that the user can copy.
+    Each check takes a judgement with the verdict "accept", and returns that judgement with any findings added.
+    `value_text` formats a value in the syntax of the history, so that the user can copy the value from the advice.
     """
 
     budget: Budget
@@ -212,10 +221,11 @@ class HistoryJudge:
     value_text: Callable[[Any], str]
 
     def decide(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
-        """Check the history of the `blank` judgement, and return the judgement with its verdict.
+        """Check `blank.history`, and return the judgement with its verdict.
 
         If the timestamps contradict the order of the lines, either order may be wrong. Both orders are then checked,
-        and the result is inconclusive if they disagree. A violation stands if the check by timestamps is inconclusive.
+        and the result is inconclusive if they disagree. As an exception, a violation in the order of the lines is still
+        reported if the check in timestamp order is inconclusive.
         """
         by_line = self._check_all(blank, shrink)
         sorted_history = None if by_line.open_conditions else in_order_of_time(blank.history)
@@ -329,9 +339,10 @@ class HistoryJudge:
         return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
-        """Search each part for a linearization, first with the `guide` model if there is one.
+        """Search each part for a linearization, trying the `guide` model first if there is one.
 
-        A guide allows fewer steps than the real model, so its search is faster, but only its acceptance is conclusive.
+        The guide allows fewer steps than the real model, so it is faster to search, but it may reject a valid history.
+        Unless the guide accepts every part, the search is repeated with the real model.
         """
         groups = [part.calls for part in parts]
         if guide:

@@ -213,10 +213,10 @@ def search(
 def search_all(
     groups: Sequence[Sequence[ClientCall]], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
 ) -> list[SearchResult]:
-    """Search for a linearization of each group, in turns, until one group has none.
+    """Search for a linearization of each group, and stop early if a group turns out not to be linearizable.
 
-    With turns, a hard group does not delay the rejection of another one. `max_configurations` is the limit for all
-    groups together.
+    The searches take turns, so that a difficult group does not delay the rejection of another group.
+    `max_configurations` is the limit for all groups together.
     """
     unfinished = {number: LinearizationSearch(calls, steps, budget) for number, calls in enumerate(groups)}
     results: dict[int, SearchResult] = {}
@@ -327,7 +327,10 @@ class LinearizationSearch:
         return self._steps.model.unique_values(self._calls)
 
     def _explore(self) -> Iterator[SearchConfiguration]:
-        """Yield all reachable configurations. The two heaps share their iterators, so no step is taken twice."""
+        """Yield all reachable configurations, alternating between the greedy order and the order by rounds.
+
+        Each order has its own heap of iterators over steps. The heaps share these iterators, so no step is taken twice.
+        """
         found: SearchConfiguration | None
         found = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
         self._is_new(found.position, found.pending, found.state, found.used)
@@ -370,7 +373,11 @@ class LinearizationSearch:
             heappush(self._greedy, (PRICE * unknown + delay - position, serial, steps))
 
     def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:
-        """Record a configuration, unless it was already reached with a subset of `used`. Return whether it is new."""
+        """Return whether a configuration is new, and record it if so.
+
+        It is not new if the search has already reached the same position, pending operations and state with a subset of
+        the unknown operations in `used`.
+        """
         # This takes the fields, not the record, because most candidates are not new and need no record.
         key = (position, pending, state)
         others = self._seen.get(key, ())
@@ -383,9 +390,10 @@ class LinearizationSearch:
     def _known_steps(
         self, before: SearchConfiguration, postpone_unknown: Callable[[SearchConfiguration], None]
     ) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations in which one more open operation has taken effect, in order of completion.
+        """Yield the new configurations in which one more open known operation has taken effect.
 
-        Unless a read is possible now, `postpone_unknown` is called to schedule the operations of unknown outcome.
+        The operations are tried in the order of their completions. If a read is possible now, only that read is tried.
+        Otherwise, this method also calls `postpone_unknown`, which schedules the unknown operations for later.
         """
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
@@ -417,7 +425,10 @@ class LinearizationSearch:
                 yield SearchConfiguration(position, pending, after, before.used, call, before)
 
     def _helpful_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations after an unknown operation that makes a blocked open operation possible."""
+        """Yield the new configurations in which one more unknown operation has taken effect and was helpful.
+
+        An unknown operation is helpful if it enables an open operation that is impossible in `before`.
+        """
         pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
         blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
         if blocked:
@@ -470,9 +481,9 @@ def bits_of(number: int) -> Iterator[int]:
 
 
 def opened_operations(known: Sequence[ClientCall]) -> list[int]:
-    """Return for each position the operations that become open there, with the bits of `SearchConfiguration.pending`.
+    """Return, for each position, the set of operations that become open at that position.
 
-    `known` is in the order of the completions.
+    Each set is encoded as in `SearchConfiguration.pending`. `known` must be sorted by completion.
     """
     completions = [call.end for call in known]
     opened = [0] * len(known)

@@ -51,7 +51,7 @@ class MultisetNetwork(dict[Envelope, int]):
 
 
 class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
-    """FIFO: the messages on each link (receiver, sender), without empty queues."""
+    """FIFO: maps each link (receiver, sender) to its queue of messages. Links without messages have no entry."""
 
     def deliverable(self) -> Iterable[Envelope]:
         return [Envelope(to, sender, messages[0]) for (to, sender), messages in self.items()]

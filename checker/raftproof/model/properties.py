@@ -183,9 +183,10 @@ class Property:
 
 
 def truth_value(answer: Any, source: str) -> bool:
-    """Return an answer that equals True or False, as 1 and numpy's bool do. Raises ModelError for any other.
+    """Convert a predicate's answer to a bool. Raises ModelError unless the answer equals True or False.
 
-    Python takes [False] for true, and the None of a forgotten `return` for false.
+    Values such as 1 and numpy's bools are accepted. Python's own truth test would hide mistakes: it treats [False] as
+    true, and the None from a forgotten `return` as false.
     """
     if not (is_hashable(answer) and answer in (True, False)):
         raise ModelError(f"{source} returned {answer!r}: expected True or False; use all(), any() or bool()")

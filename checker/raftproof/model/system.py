@@ -163,7 +163,11 @@ class LabelledConstraint(ABC):
 
 
 class UnknownStep(Step):
-    """Stands in for the step of a process that raised. Reading it raises, because a guess could hide the exception."""
+    """A placeholder for the step of a process that raised an exception.
+
+    Reading the placeholder raises LookupError. A made-up step could lead the constraint to forbid the input, which
+    would hide the exception.
+    """
 
     def _refuse(self, *_: Any) -> NoReturn:
         raise LookupError("the process raised, so there is no step")

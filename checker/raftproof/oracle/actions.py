@@ -60,9 +60,11 @@ class Append(msgspec.Struct, frozen=True, gc=False):
 
 
 class PlacedEntry(LogEntry):
-    """A log entry, with the index of the last configuration change up to the entry, and the resulting configuration.
+    """A log entry, together with the configuration that the log defines at this entry.
 
-    The configuration is None until some server has applied the change, because etcd's entries do not contain it.
+    `changed_at` is the index of the last configuration change at or before the entry, and `configuration` is the result
+    of that change. `configuration` is None until some server has applied the change, because etcd's entries do not
+    contain the resulting configuration.
     """
 
     changed_at: int
@@ -98,7 +100,7 @@ LeadsTo = Callable[[Any, TraceConfiguration, TraceConfiguration], bool]
 
 
 def names_the_members(change: Any, before: TraceConfiguration, after: TraceConfiguration) -> bool:
-    """Implement `LeadsTo` for entries that contain the whole new configuration."""
+    """Return whether `change` equals `after`. This is the `LeadsTo` for entries that contain a whole configuration."""
     return bool(change == after)
 
 
@@ -147,7 +149,10 @@ class ActionEvaluator:
             self.servers.append(server)
 
     def configured(self, server: SpecServer) -> SpecServer:
-        """Return `server` with the last configuration in its log in effect, if changes take effect when appended."""
+        """Return `server` with its configuration set to the last configuration in its log.
+
+        If configurations take effect only when they are applied, return `server` unchanged.
+        """
         if not self.when_appended:
             return server
         members = server.configuration_at(server.log.last_change(server.log.last))
@@ -204,7 +209,7 @@ def with_matches(matches: tuple[tuple[str, int], ...], assigned: Mapping[str, in
 
 
 def with_entries(log: SpecLog, last: int, assigned: Mapping[int, LogEntry]) -> SpecLog:
-    """Return `log` changed to end at `last`. The `assigned` entries are consecutive, and become its last entries."""
+    """Return a copy of `log` that ends at index `last`. The `assigned` entries must be consecutive, and come last."""
     return log.cut(last - len(assigned)).followed_by(assigned.values()) if assigned else log.cut(last)
 
 

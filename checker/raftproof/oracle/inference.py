@@ -36,7 +36,10 @@ This is an `Append` for a message from a leader, or the sender's term for a mess
 
 
 def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: SpecLog) -> None:
-    """Take the actions that explain `step`. `content` belongs to the received message; `log` is the reported log."""
+    """Take the actions that explain `step`.
+
+    `content` is the `Content` of the received message, and `log` is the log that the step reports.
+    """
     state = step.state
     if state.term > sequence.now.current_term:
         change_term(sequence, step, log)
@@ -67,13 +70,16 @@ def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None
 
 
 def is_term_received(step: TraceStep) -> bool:
-    """Return whether the server's term after `step` equals the term of the received message, excluding pre-votes."""
+    """Return whether `step` receives a message and ends in that message's term. Pre-vote messages do not count."""
     message = step.message
     return message is not None and message.term == step.state.term and type(message) not in PRE_VOTES
 
 
 def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> bool:
-    """Return whether `step` appends a current-term entry that no leader sent, which shows that the server has led."""
+    """Return whether `step` appends an entry of the current term without receiving a message from a leader.
+
+    Such an entry shows that the server itself has been the leader.
+    """
     is_new = log.last > sequence.now.log.last and log.term_at(log.last) == step.state.term
     return is_new and type(step.message) not in FROM_LEADER
 
@@ -160,9 +166,10 @@ def responses_to(append: Append, step: TraceStep) -> tuple[list[int], bool]:
 
 
 def step_down(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
-    """Become a follower without a message from a leader. A removed leader first appends or commits its removal.
+    """Take the actions of a leader or candidate that becomes a follower without a message from a leader.
 
-    A candidate may even win, append and step down in one step.
+    A leader that is being removed may first append or commit the entry that removes it. A candidate may even win its
+    election, append entries and step down, all in one step.
     """
     if (sequence.now.leader and log.last > sequence.now.log.last) or has_appended(sequence, step, log):
         act_as_leader(sequence, step, log)
@@ -243,9 +250,9 @@ def own_entry_from(sequence: ActionSequence, index: int) -> int:
 
 
 def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> Iterable[int]:
-    """Yield the index of each unapplied change that, according to the reported state, this step may have applied.
+    """Yield the index of each unapplied configuration change that this step may have applied.
 
-    The caller must apply each change before it asks for the next one.
+    The reported state determines which changes qualify. The caller must apply each change before it asks for the next.
     """
     return applicable_changes(sequence, step, log) if sequence.next_change() else ()
 
@@ -307,10 +314,13 @@ def unexplained_values(sequence: ActionSequence, state: TraceState, log: SpecLog
 
 
 def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]) -> list[StepViolation]:
-    """Return a violation for votes that were not given, and for match indexes that were not acknowledged or go back.
+    """Return the violations in the votes and match indexes that a server reports.
 
-    A server may report less than it has received, because a server that knows less can only do less. `matched` contains
-    the match indexes that the server last reported in this term.
+    A server must not count a vote that it has not received. A match index must not exceed what the follower has
+    acknowledged, and must not decrease. `matched` contains the match indexes that the server last reported in this
+    term.
+
+    A server may report less than it has received, because a server that knows less can only do less.
     """
     now = sequence.now
     violations = []
@@ -354,7 +364,7 @@ def content_of(message: Any, sender: SpecServer) -> Content:
 
 
 def check_sent(sequence: ActionSequence, message: Any, content: Content = None) -> None:
-    """Check that an action allows a sent message. A caller that has its `content` saves time by passing it."""
+    """Check that an action allows the server to send `message`. If `content` is omitted, it is computed as needed."""
     kind = type(message)
     term = sequence.now.current_term
     if kind in FROM_LEADER and not (sequence.now.leader and message.term == term):

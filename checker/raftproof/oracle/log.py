@@ -147,7 +147,10 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return min(self.first_difference(other) - 1, self.last)
 
     def match_after_difference(self, other: "SpecLog") -> int:
-        """Return an index at which the logs agree again after differing (a Log Matching violation), or 0 if none."""
+        """Return the first index at which the logs have the same term although they differ at an earlier index.
+
+        Such an index violates Log Matching. The result is 0 if there is no such index.
+        """
         if self.is_prefix_or_extension(other):
             return 0
         last = min(self.last, other.last)
@@ -159,7 +162,10 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return 0
 
     def is_prefix_or_extension(self, other: "SpecLog") -> bool:
-        """Return whether both logs are complete, and the terms of one are a prefix of the other's (the common case)."""
+        """Return whether one log is a prefix of the other, which is the common case.
+
+        Entries are compared by their terms. The result is False if either log does not begin at index 1.
+        """
         if self.start or other.start:
             return False
         shorter, longer = (self, other) if self.last <= other.last else (other, self)

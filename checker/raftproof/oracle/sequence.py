@@ -115,7 +115,11 @@ class ActionSequence:
         raise violation
 
     def mismatch(self, name: str, known: Any, reported: Any) -> StepViolation:
-        """Return a violation for an unexplained value. It blames the action that last changed it, or should have."""
+        """Return a violation for the variable `name`, whose reported value differs from the result of the actions.
+
+        The violation blames the last action of this step that can change the variable. If the step has no such action,
+        the violation blames the action that normally changes the variable.
+        """
         changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
         action = changing[-1] if changing else RULE_OF[name]
         by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
@@ -214,7 +218,10 @@ class ActionSequence:
         self.take("LoseEntries", last=last)
 
     def restart(self, commit: int, index: int, members: TraceConfiguration) -> None:
-        """Restart with `members`, the configuration after the change at `index`. Later changes are applied again."""
+        """Take Restart, and put `members` in force. `members` is the configuration after the change at `index`.
+
+        The server must apply any later configuration changes again.
+        """
         self.take("Restart", commit=commit, i=index)
         past = tuple(one for one in self.now.configurations if one.index <= index)
         self.now = self._actions.configured(replace(self.now, configuration=members, configurations=past))

@@ -107,10 +107,10 @@ MAX_LOST = 16
 
 
 class RaftProcess:
-    """The behaviour of a server within the bounds. The object keeps no server's state, so several pids can share it.
+    """The behaviour of a server within the bounds.
 
-    Messages on the links in `cut` are never executed. This is only an optimisation, so the constraint must forbid these
-    deliveries too.
+    This object stores no server state, so several servers can share it. It never handles a message that arrives over a
+    link in `cut`. That is only an optimisation, so the system's constraint must also forbid these deliveries.
     """
 
     def __init__(self, raft: Raft, bounds: Bounds, cut: Iterable[tuple[int, int]] = ()) -> None:
@@ -178,9 +178,11 @@ class RaftProcess:
                 yield core.Compact(index, b""), index >= server.log.first_index
 
     def _heartbeat_timeouts(self, server: core.ServerState) -> Iterator[core.HeartbeatTimeout]:
-        """Yield a plain heartbeat timeout, and another that reports the leader's snapshots as still in flight.
+        """Yield the heartbeat timeouts that a server may get.
 
-        A heartbeat timeout also ends joint consensus, so it is offered then even if the bounds allow no heartbeats.
+        If the leader is sending snapshots, a second timeout reports that they are still in flight. A leader also leaves
+        joint consensus on a heartbeat timeout, so a server in a joint configuration gets the timeout even if the bounds
+        allow no heartbeats.
         """
         if self.bounds.heartbeats or (self.bounds.joint and members_in(whole(server.log), self.bounds).outgoing):
             yield core.HeartbeatTimeout()
@@ -189,9 +191,10 @@ class RaftProcess:
             yield core.HeartbeatTimeout(awaiting)
 
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
-        """Yield the membership changes and leadership transfers, each with whether it is expected to have an effect.
+        """Yield each membership change and leadership transfer, and whether it is expected to have an effect.
 
-        A forwarded change may reach the leader twice, so followers forward changes only with `redundant_changes`.
+        A forwarded change may reach the leader twice, and is then redundant the second time. So followers forward
+        changes only if the bounds set `redundant_changes`.
         """
         may_forward = self.bounds.forwarding and self.bounds.redundant_changes
         if self.bounds.changes and (may_forward or not has_other_leader(server)):
@@ -242,7 +245,10 @@ class RaftProcess:
         return shorter if self.bounds.lost_entries and self.raft.may_write_last(shorter, node.server) else node.disk
 
     def _reacts(self, node: ModelNode, input: core.Input) -> bool:
-        """Return whether an input has an effect. A redundant change counts only with `redundant_changes`."""
+        """Return whether an input has an effect.
+
+        Appending a redundant membership change counts as an effect only if the bounds set `redundant_changes`.
+        """
         try:
             server, outputs = self.raft.step(node.server, core_input(node, input))
             if isinstance(input, core.ClientRequest) and input.change and server.log != node.server.log:
@@ -335,10 +341,10 @@ def without_own_fields(message: Any) -> Any:
 
 
 def has_fixed_members(variant: type[Raft]) -> bool:
-    """Return whether the rules opt out of membership changes, with a `configuration_after` that only returns None.
+    """Return whether the rules opt out of membership changes, by defining `configuration_after` as `return None`.
 
-    This inspects the method's bytecode instead of calling it, because rules that refuse every change by mistake have a
-    liveness bug, which must still be reported.
+    This function inspects the method's bytecode instead of calling the method. A call could not distinguish rules that
+    opt out from rules that refuse every change by mistake, which is a liveness bug that must be reported.
     """
 
     def instructions(function: Any) -> list[tuple[str, Any]]:
@@ -424,7 +430,10 @@ def extra_requests(raft: Raft, server: core.ServerState, bounds: Bounds) -> Iter
 
 
 def extra_changes(server: core.ServerState, bounds: Bounds) -> list[core.Change | core.JointChange]:
-    """Return the redundant and the impossible changes for a leader. Other servers get one change of each kind."""
+    """Return the membership changes to try as an `ExtraRequest`.
+
+    A leader gets the changes that are redundant or impossible. Any other server gets one change of each kind.
+    """
     if server.role is not core.Role.LEADER:
         return [core.Change(server.id, kind) for kind in KINDS_OF_CHANGE]
     members = members_in(whole(server.log), bounds)
@@ -505,7 +514,7 @@ ENCODER = msgspec.msgpack.Encoder(order="deterministic")
 
 
 def saved(entries: core.Entries) -> bytes:
-    """Return the content of a snapshot after these entries."""
+    """Return the content of a snapshot of a state machine that has applied these entries."""
     return ENCODER.encode(entries)
 
 

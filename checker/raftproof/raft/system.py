@@ -252,8 +252,9 @@ class BoundsConstraint(LabelledConstraint):
     def _ends_joint(self, before: core.ServerState, step: Step) -> bool:
         """Return whether a heartbeat timeout has ended joint consensus, which it does by appending an entry.
 
-        Such a timeout is part of a membership change, so it does not count as a heartbeat. The result is also True for
-        a leader's step without any effect, because `forbids` uses such a step in place of one that raised.
+        Such a timeout is part of a membership change, so it does not count as a heartbeat. The result is also True if a
+        leader's step has no effect at all. `forbids` substitutes such an empty step for a step that raised an
+        exception, and the real step might have ended joint consensus.
         """
         after: core.ServerState = step.state.server  # type: ignore[attr-defined]
         is_missing = after is before and before.role is core.Role.LEADER and not (step.sends or step.outputs)

@@ -1,12 +1,12 @@
 """Adapts the Raft model to the search that explores one term at a time, with the term as its `Clock`.
 
 That search sorts the steps of a behaviour by term. `HistoryVariables` records events in real-time order, which sorting
-would change, so `TermHistory` records the same facts as sets. Every behaviour within the bounds is still allowed, and
-whenever such a behaviour violates a property, the sorted behaviour violates it under `TermHistory`.
+would change, so `TermHistory` records the same facts as sets. No violation is lost: every behaviour within the bounds
+is still allowed, and if it violates a property, then its sorted version violates the same property.
 
-The adapted model also allows more behaviours. Crashes, heartbeats, compactions, transfers and quorum timeouts are not
-counted, because counting needs more states: a bound above 0 allows any number. For writes, see
-`TermConstraint._may_write`.
+The adapted model also allows some additional behaviours. It does not count crashes, heartbeats, compactions, transfers
+or quorum timeouts, because counting them would need more states. Any bound above 0 therefore allows an unlimited number
+of these events. `TermConstraint._may_write` explains how writes are limited.
 """
 
 from collections import Counter
@@ -48,8 +48,9 @@ UNDERSTAND_TERM_HISTORY = {
 def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
     """Return whether the named properties can be checked term by term within these bounds.
 
-    Reads rule that out because Linearizable Reads depends on real time, and forwarding because forwarded requests cross
-    terms. With fixed candidates or cut links, the ordinary search is already small.
+    Bounds with reads are unsuitable, because Linearizable Reads depends on real time. So are bounds with forwarding,
+    because a forwarded request can cross from one term to another. Bounds with fixed candidates or cut links are
+    excluded because their ordinary search is already small.
     """
     of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"}
     of_cluster.update(CONTINUING_PROPERTIES)
@@ -72,7 +73,7 @@ UNCOUNTED = {
 
 
 def without_counts(bounds: Bounds) -> Bounds:
-    """Return the bounds that a term-by-term check claims, in which each `UNCOUNTED` bound above 0 is unlimited."""
+    """Return the bounds that a term-by-term check covers: each `UNCOUNTED` bound above 0 becomes unlimited."""
     unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name)}
     return replace(bounds, **unlimited)
 
@@ -216,9 +217,9 @@ class TermConstraint(LabelledConstraint):
     def _may_write(self, history: TermHistory, number: int, term: int) -> bool:
         """Return whether the leader of `term` may receive the client's write with this `number`.
 
-        Clients number their writes in real time, so a deposed leader may receive a later write than its successor. The
-        writes cannot be renumbered, because rules may inspect commands. Instead, a term takes its writes in ascending
-        order, and may skip any write that a later term could still take.
+        Clients number their writes in real time, so a deposed leader may receive a write with a higher number than its
+        successor does. The writes cannot be renumbered, because rules may inspect commands. Instead, the leader of each
+        term receives its writes in ascending order, and may skip a number if a later leader could still receive it.
         """
         terms = dict(history.writes)
         if number in terms or self._fixed_terms.get(number, term) != term:
@@ -250,7 +251,7 @@ def with_earliest_terms(applied: AppliedEntries) -> AppliedEntries:
 
 
 def permute_by_terms(value: Any, permutation: Permutation) -> Any:
-    """Rename the servers in a `TermHistory`, in a log that serves as a key, or in any value of `permute_raft`."""
+    """Rename the servers in a `TermHistory`, in a log that is used as a key, or in any value `permute_raft` accepts."""
     if isinstance(value, TermHistory):
         applied = frozenset((index, permute_entry(entry, permutation), term) for index, entry, term in value.applied)
         return structs.replace(value, applied=applied)

@@ -30,8 +30,9 @@ class Due(NamedTuple):
     Attributes:
         is_met: Whether the server has done what it had to.
         peer: The other server that is concerned, if there is one.
-        since: The position of the earliest event on which the duty rests, if that is not in the present turn.
-        is_met_later: If set, the duty is also met by a turn in the next few heartbeat rounds that passes this test.
+        since: The position of the earliest event that helped to make the duty due, if that event is in an earlier turn.
+        is_met_later: An optional test for later turns. If a turn within the next few heartbeat rounds passes the
+            test, the duty counts as met.
     """
 
     is_met: bool
@@ -54,15 +55,16 @@ class Duty:
     """A named rule.
 
     Attributes:
-        rule: Yields the occasions on which the duty falls due in a turn. Its name and its summary are the duty's.
+        rule: A function that yields the occasions on which the duty falls due in a turn. The duty takes its name and
+            its description from this function.
         subject: The servers that have the duty.
         inputs: The inputs at which the duty can fall due. If empty, it can fall due at any input.
         neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
         source: Where the Raft paper or the thesis demands the duty.
         laws: The laws of our liveness proof that the duty stands for.
-        needs: The capability or the promise that implies the duty, or "" if every library has it.
+        needs: The capability or the promise that implies the duty, or "" if every library has the duty.
         is_optional: Whether the duty applies only to an adapter that promises it.
-        waits_for_disk: False if the duty is judged right after the input, whatever writes are pending.
+        waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.
     """
 
     rule: Rule

@@ -152,7 +152,7 @@ def keep_campaigning(turn: Turn) -> Iterator[Due]:
 
 
 def deserves_vote(turn: Turn) -> bool:
-    """Return whether a request is for a term in which the server has not voted, and its log is up to date."""
+    """Return whether a vote request is for a newer term, is not a duplicate, and shows an up-to-date log."""
     request, voter = turn.message, turn.before
     assert isinstance(request, VOTE_REQUESTS)
     is_up_to_date = (request.last_term, request.last_index) >= voter.log_position

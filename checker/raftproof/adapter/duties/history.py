@@ -18,7 +18,7 @@ CampaignReason = Literal["timeout", "transfer"]
 
 
 class RunTime(NamedTuple):
-    """A point in time: the position of an event in the run, and the number of ticks at that event's server."""
+    """A point in time: the position of an event in the run, and how often that event's server has ticked so far."""
 
     position: int
     tick: int
@@ -38,8 +38,8 @@ class SentMessage:
 
     Attributes:
         at: When the message was sent.
-        is_explained: Whether the message was sent in a clear turn (see `turns`). Only then are the next three
-            attributes known.
+        is_explained: Whether the message was sent in a clear turn (see `turns`). `cause`, `request` and `reason` are
+            known only if it was.
         cause: The received message that caused this message, or None if that delivery was a duplicate.
         request: The client request that the message forwards.
         reason: For a vote request, why its sender campaigns.

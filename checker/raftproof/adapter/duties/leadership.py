@@ -28,13 +28,15 @@ class MemberLink:
         last_sent: When the leader last sent the member entries or a heartbeat.
         heard_tick: The last tick at which the leader may have counted the member as active.
         answered: When the leader sent the latest message that the member has accepted.
-        acknowledged: The index up to which the leader has to know that their logs match.
+        acknowledged: The highest index that the member has acknowledged in a response that the leader may not ignore.
         last_request: The latest AppendEntries or snapshot sent. A leader may ignore answers to earlier requests.
         is_waiting: Whether the answer to `last_request` may be outstanding.
         is_pipelined: Whether `last_request` was sent while an earlier request was unanswered. A leader may handle
             answers only in order.
-        unanswered: The requests with entries that were neither answered nor repeated, nor covered by the match index.
-        is_heartbeat: Whether `last_request` is an empty heartbeat, whose rejection may merely start the probing.
+        unanswered: The requests that carry entries and still await an answer. A request is dropped from this list once
+            its entries are sent again or are covered by the match index.
+        is_heartbeat: Whether `last_request` is an empty heartbeat. If the member rejects such a heartbeat, the leader
+            may start to probe the member's log without backing off yet.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
         has_snapshot: Whether the member was sent a snapshot. The leader may then probe without backing off.
         silent_heartbeats: The number of heartbeat timeouts since `last_sent`, or since the reply to a call.
@@ -114,7 +116,7 @@ class MemberLink:
             self.last_request, self.is_waiting, self.rejected = message, True, None
 
     def was_lossless(self, turn: ObservedTurn, peer: str) -> bool:
-        """Return whether the member has answered since the last heartbeat, and all messages between them arrived."""
+        """Return whether the member has answered since the last heartbeat, and no message was lost on this link."""
         if self.round_start is None:
             return False
         requests = turn.history.sent_since(self.round_start, turn.server, peer)
@@ -166,7 +168,7 @@ class OwedRead:
         return reader == turn.server if self.request.position == self.arrival else self._has_reached(turn, reader)
 
     def _has_reached(self, turn: ObservedTurn, reader: str) -> bool:
-        """Return whether `reader`, which forwarded the read, can now answer it and has had no reason to drop it."""
+        """Return whether the server `reader` can now answer the read that it forwarded, and had no cause to drop it."""
         history = turn.history
         view = history.views[reader]
         is_undisturbed = history.started[reader] < self.request.position and history.campaigned[reader] < self.arrival
@@ -196,7 +198,8 @@ class TermInOffice:
         invited: The servers that the leader was asked to add.
         is_preparing_change: Whether the leader has sent entries to an invited server that is not yet a member.
         may_know_newer_term: Whether the leader has received a message of a newer term without stepping down.
-        has_timed_out: Whether a request has let an election timeout pass in this term, which ends any lease.
+        has_timed_out: Whether the leader has had a "timeout" or "check_quorum" event in this term. These events let an
+            election timeout pass, which ends any lease.
     """
 
     inherited: int
@@ -219,7 +222,7 @@ class TermInOffice:
         return max(link.acknowledged if link else 0, (leader.state.match or {}).get(peer, 0))
 
     def answered_by_quorum(self, turn: ObservedTurn) -> RunTime | None:
-        """Return the latest moment such that a quorum has accepted messages that were sent then or later."""
+        """Return the latest time T for which each server of a quorum has accepted a message sent at T or later."""
         answers = [(link.answered, peer) for peer, link in self.links.items() if link.answered]
         servers = set()
         for moment, server in [(turn.at, turn.server), *sorted(answers, reverse=True)]:

@@ -55,8 +55,8 @@ class ServerMemory:
         voted: When the server last granted a vote or began a campaign, if nothing has reset its timer since.
         lease_tick: The last tick at which the server may have heard a leader; None if it has since campaigned.
         timer_tick: The last tick at which the election timer may have been reset.
-        excuse: Why the server may begin a campaign at any input. A library may postpone a campaign, for example until
-            it has a connection.
+        excuse: The reason for a campaign that the server may have postponed, for example until it has a connection.
+            While this is set, the server may begin a campaign at any input.
         was_refused: Whether a voter has refused the server's latest campaign. The server may then wait longer, to give
             better candidates time.
         campaign: The server's current campaign, if it began with the usual requests for votes.

@@ -30,7 +30,7 @@ class Neglect(NamedTuple):
     Attributes:
         event: The input at which the duty fell due.
         position: The position in the run of the event after which the duty was overdue.
-        since: The position of the earliest event on which the duty rests.
+        since: The position of the earliest event that helped to make the duty due.
     """
 
     duty: Duty
@@ -45,7 +45,7 @@ class Neglect(NamedTuple):
 
 @dataclass
 class GracePeriod:
-    """A duty that a leader has not met in the turn in which it fell due, but may still meet."""
+    """Extra time for a leader to meet a duty that it did not meet in the turn when the duty fell due."""
 
     duty: Duty
     due: Due
@@ -54,7 +54,10 @@ class GracePeriod:
     rounds: int = 0
 
     def is_over(self, turn: Turn) -> bool:
-        """Count a heartbeat round if a quorum and the affected member answered it; return whether time has run out."""
+        """Update the count of heartbeat rounds, and return whether the grace period has ended.
+
+        A round counts only if both a quorum and the member that the duty concerns have answered it.
+        """
         if turn.is_heartbeat:
             link = turn.leadership.links.get(self.due.peer or "")
             answers = [turn.leadership.answered_by_quorum(turn), *([link.answered] if link else [])]
@@ -100,7 +103,7 @@ class DutyMonitor:
         self.history.add_outputs(steps, RunTime(self._position, 0))
 
     def has_open_requests(self, leader: str) -> bool:
-        """Return whether `leader` may owe a client something that a few more heartbeat rounds would settle."""
+        """Return whether `leader` may have unfinished client requests that need a few more heartbeat rounds."""
         leadership = self._memories[leader].leadership
         has_reads = leadership is not None and bool(leadership.reads)
         return has_reads or leader in self._grace_periods or leader in self._open_turns

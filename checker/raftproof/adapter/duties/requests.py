@@ -10,7 +10,10 @@ from raftproof.oracle import steps as msg
 
 
 def gets_write(turn: Turn) -> bool:
-    """Return whether a leader receives a new write, and no transfer, removal or lost quorum lets it refuse."""
+    """Return whether a leader receives a new write that it has no reason to refuse.
+
+    Valid reasons are a leadership transfer, the removal of the leader or of the forwarding server, and a lost quorum.
+    """
     request = turn.request
     if request is None or request.event.do != "propose" or turn.is_repeated or turn.leadership.transfer:
         return False
@@ -112,10 +115,11 @@ def appends_change(turn: Turn) -> bool:
 
 
 def is_plain_change(turn: Turn) -> bool:
-    """Return whether a change only adds new servers, promotes learners or removes followers, and leaves two voters.
+    """Return whether a membership change is of a simple kind that every library should accept.
 
-    Libraries refuse other changes for reasons of their own, such as the return of a server that was once removed. One
-    that has learners may also insist that each new server begins as a learner.
+    Such a change only adds new servers, promotes learners or removes followers, and a removal leaves at least two
+    voters. Libraries may refuse other changes for their own reasons. For example, a library may refuse to add a server
+    that was once removed, or insist that each new server begins as a learner.
     """
     event, leader = turn.event, turn.before
     (members,) = leader.configurations

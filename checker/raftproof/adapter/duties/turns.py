@@ -121,7 +121,7 @@ class ObservedTurn:
 
     @property
     def is_answer_in_order(self) -> bool:
-        """Whether the message answers the only request of this term that its sender has not answered yet.
+        """Whether the delivered message answers the server's only outstanding request to that peer in this term.
 
         A library that makes remote calls may ignore any other response, or keep it until the earlier calls have ended.
         """
@@ -141,7 +141,10 @@ class ObservedTurn:
 
     @property
     def is_answer_overtaken(self) -> bool:
-        """Whether the answer to a later request has arrived first, so that the earlier call may have timed out."""
+        """Whether the peer's answer to a later request arrived before this answer.
+
+        In that case, the call that this message answers may have timed out.
+        """
         request = self.answered_request
         if request is None:
             return False
@@ -163,7 +166,7 @@ class ObservedTurn:
 
     @property
     def transfer_targets(self) -> list[str]:
-        """The servers to which the input may ask for a transfer."""
+        """The servers to which this turn's input may be asking the server to transfer leadership."""
         if not self.history.has_transfers:
             return []
         if self.request and self.request.event.do == "transfer":
@@ -172,7 +175,10 @@ class ObservedTurn:
         return self.others if may_be_forwarded else []
 
     def begins_round_for(self, peer: str) -> bool:
-        """Return whether a leader's heartbeat timer for a member expires. With ticks, each member may have its own."""
+        """Return whether the leader's heartbeat timer for `peer` expires in this turn.
+
+        In a run with ticks, the leader may have a separate timer for each member.
+        """
         return self.event.do == "heartbeat" or (self.event.do == "tick" and peer in self.replicates_to)
 
     def sends_to(self, server: str | None, kinds: type | tuple[type, ...] = msg.MessageBase) -> bool:

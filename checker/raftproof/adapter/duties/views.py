@@ -34,8 +34,9 @@ possible_members = lru_cache(1_000)(PossibleMembers)
 class ReportedServer(NamedTuple):
     """The reported state of a server between two turns.
 
-    Libraries begin to use a configuration when it is appended, committed or applied. So a server may be using any of
-    `configurations`, and a question about members has two forms: `is_...` holds in all of them, `may_be_...` in some.
+    Depending on the library, a configuration takes effect when it is appended, committed or applied. So a server may be
+    using any of `configurations`. The membership tests named `is_...` must hold in all of these configurations, and
+    those named `may_be_...` must hold in at least one.
 
     Attributes:
         last_term: The term of the last entry.

@@ -48,7 +48,7 @@ class FairSchedule(ABC):
     Attributes:
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
-        backlog: The number of extra deliveries for the messages that had waited for stalled disks.
+        backlog: The number of extra deliveries that were needed for the messages that stalled disks had held back.
         slow_timer_rounds: The number of rounds after which every timer of the library has expired by itself.
     """
 
@@ -123,7 +123,10 @@ class FairSchedule(ABC):
                 self._ignored_messages[executed.event.server] += 1
 
     def _deliver_backlog(self) -> None:
-        """Deliver the thousands of old messages that a long disk stall can release. They do not count as a flood."""
+        """Deliver the old messages that are released when a long disk stall ends.
+
+        There can be thousands of them, so they do not count towards the recovery's limit on messages.
+        """
         messages = self.cluster.messages
         delivered = len(messages.delivered)
         per_pass = QUIET_DELIVERIES * max(1, len(self.live))
@@ -237,5 +240,8 @@ class FiredTimers(FairSchedule):
 
 
 def tells_hearing(cluster: AdapterCluster) -> bool:
-    """Return whether a recovery tells the receiver of a vote request that it hears a leader."""
+    """Return whether a recovery sets `hears_leader` when it delivers a vote request.
+
+    That field tells the receiver whether it has recently heard from a leader.
+    """
     return cluster.setup.options.pre_vote and "hears_leader" in cluster.can

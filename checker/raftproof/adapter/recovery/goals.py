@@ -130,9 +130,10 @@ class RecoveryGoals:
 def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
     """Return the fields of a final request to a recovered leader, to test a duty that the goals do not exercise.
 
-    If the run has requested membership changes, which may have left the leader blocked, the request is a harmless
-    change. Otherwise it is a leadership transfer, provided that followers ignore candidates while they hear a leader,
-    and so might also ignore the successor. Returns None if neither request is suitable.
+    Earlier membership changes may have left the leader blocked, so if the run has requested any, the final request is a
+    harmless change. Otherwise, if followers ignore candidates while they hear a leader, the request is a leadership
+    transfer, because such followers might wrongly ignore the successor too. Returns None if neither request is
+    suitable.
     """
     cluster = schedule.cluster
     configuration = cluster.configurations(cluster.logs[leader])[-1]

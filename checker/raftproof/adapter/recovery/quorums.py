@@ -24,7 +24,11 @@ def members_of(configuration: msg.TraceConfiguration) -> frozenset[str]:
 
 
 def configurations_in_use(cluster: AdapterCluster, server: str) -> set[msg.TraceConfiguration]:
-    """Return the configurations that a server may still use: the last that it knows is committed, and later ones."""
+    """Return the configurations that a server may still be using.
+
+    These are the last configuration that the server knows to be committed, all later configurations in its log, and the
+    configuration that it reports.
+    """
     state = cluster.states[server]
     used = set(cluster.configurations(cluster.logs[server], since=state.commit))
     return used | {state.configuration} if state.configuration and state.configuration.voters else used
@@ -45,7 +49,10 @@ def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
 
 
 def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:
-    """Yield each set of servers that satisfies `fits` and must recover without the other servers, smallest first."""
+    """Yield each set of servers that must recover even if all other servers stay down, smallest first.
+
+    Sets for which `fits` returns False are skipped.
+    """
     present = sorted(set(cluster.servers) - removed_servers(cluster))
     subsets = (frozenset(servers) for size in range(len(present)) for servers in combinations(present, 1 + size))
     committed = cluster.configurations(cluster.committed_log)[-1]
@@ -53,10 +60,11 @@ def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = 
 
 
 def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
-    """Return a set of servers that must recover, although none can win as a voter of its own latest configuration.
+    """Return a set of servers that must recover, although none of them can win an election in the usual way.
 
-    Such a set exists only during membership changes, and the library needs a special rule to recover from this rare
-    case. Returns None if there is no such set.
+    In its own latest configuration, each of these servers either is not a voter or cannot get a quorum of votes. Such a
+    set exists only during membership changes, and the library needs a special rule to recover from this rare case.
+    Returns None if there is no such set.
     """
     latest = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
     positions = {server: last_position(log) for server, log in cluster.logs.items()}
@@ -76,7 +84,7 @@ def lasting_voters(cluster: AdapterCluster, leader: str) -> frozenset[str]:
 
 
 def is_established(cluster: AdapterCluster, server: str, live: Collection[str]) -> bool:
-    """Return whether a server leads in the newest term of the live servers, and is neither removed nor demoted."""
+    """Return whether a server is a leader that is not being removed or demoted, and no live server has a newer term."""
     state = cluster.states[server]
     is_newest = state.role == "leader" and all(cluster.states[other].term <= state.term for other in live)
     return is_newest and server in lasting_voters(cluster, server)

@@ -49,7 +49,7 @@ RULES = {
 
 
 class Standstill(NamedTuple):
-    """A liveness violation: the cluster failed to recover. `start` and `loop` index the cluster's events."""
+    """A liveness violation: the cluster failed to recover. `start` and `loop` are positions in the list of events."""
 
     goal: Goal
     down: tuple[str, ...]
@@ -108,7 +108,10 @@ class Recovery:
         return self._schedule.is_recovery_owed() and not find_disturbance(self._cluster, self._start)
 
     def _settle(self) -> None:
-        """Run rounds until the leader's open requests are served or overdue. A new request could hide a lost one."""
+        """Run rounds until the leader's open requests are served or overdue.
+
+        This must happen before the next request is sent, because a new request could hide that an earlier one was lost.
+        """
         for _ in range(SETTLING_ROUNDS):
             leader = self._schedule.established_leader() if self._may_go_on() else None
             if leader is None or not self._cluster.duties.has_open_requests(leader):
@@ -159,7 +162,10 @@ class Recovery:
         return unmet
 
     def _insist(self, leader: str, request: Mapping[str, Any]) -> UnmetGoal | None:
-        """Repeat a request, and return an unmet goal if the leader neglects the request until it is re-elected."""
+        """Repeat a request to test whether the leader is stuck, and return the unmet goal if it is.
+
+        The leader counts as stuck if it neglects the request every time, but serves it after being elected again.
+        """
         cluster, schedule = self._cluster, self._schedule
         term = cluster.states[leader].term
         self._round_starts = [len(cluster.executed)]
@@ -186,7 +192,7 @@ class Recovery:
         return None
 
     def _neglect_of(self, leader: str, request: Mapping[str, Any]) -> Neglect | None:
-        """Send a leader a request, and return the duty that it neglects towards the live servers, if any."""
+        """Send a request to a leader. Return the first duty towards a live server that it then neglects, or None."""
         cluster = self._cluster
         known = len(cluster.duties.neglects)
         cluster.execute_at(server=leader, **request)
@@ -196,9 +202,10 @@ class Recovery:
         return next((neglect for neglect in neglects if neglect.peer in self._schedule.live), None)
 
     def _holds_back_timer(self, unmet: UnmetGoal) -> bool:
-        """Return whether a goal depends on a voter that gets no heartbeats, and whose election timer is not fired.
+        """Return whether a goal was missed because a voter gets no heartbeats, while the schedule holds back its timer.
 
-        An election might end such a stall, so the stall shows only that the established leader fails.
+        If that voter's election timer fired, an election might end the stall. So the stall shows only that the
+        established leader is faulty, and not that the cluster can never recover.
         """
         cause = unmet.cause
         if cause is None or cause.duty is not timers.send_heartbeats or self._cluster.setup.options.ticks:
@@ -206,7 +213,11 @@ class Recovery:
         return cause.peer in self._schedule.neglected_voters(cause.event.number)
 
     def _standstill(self, unmet: UnmetGoal, end: int | None) -> Standstill:
-        """Record and return the violation. If one event caused it and nothing repeats, `end` is the next position."""
+        """Record the violation in the cluster, and return it as a `Standstill`.
+
+        If a single event caused the violation, `end` is the position after that event. If the cluster is stuck in a
+        loop, `end` is None.
+        """
         cluster = self._cluster
         is_held_back = end is None and self._holds_back_timer(unmet)
         rule = properties.LEADER_STABILITY if is_held_back else RULES.get(unmet.goal, properties.LIVENESS)
@@ -228,9 +239,10 @@ class Recovery:
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
     """Return the range of events to show as the loop of a stalled recovery.
 
-    The range starts once the rounds contain only kinds of events that still occur in the second half of the recovery.
-    It ends when all those kinds have occurred, or at MAX_LOOP_EVENTS. Only kinds are compared, because terms and
-    counters may keep growing. Timers without an effect are ignored.
+    A kind of event counts as repeating if it occurs in the second half of the recovery. The range starts after the last
+    round that contains any other kind. It ends when each repeating kind has occurred, or after MAX_LOOP_EVENTS events.
+    Events are compared only by kind, because terms and counters may keep growing. Timers that have no effect are
+    ignored.
     """
     rounds = [range(start, end) for start, end in pairwise(round_starts)]
     kinds = [{kind_of(executed[at]) for at in each if executed[at].steps} for each in rounds]

@@ -17,9 +17,9 @@ Numbers = tuple[int, ...]
 class AbstractEvaluator:
     """Evaluates one `always` or `sometimes` property on abstract states.
 
-    An abstract state has as many vectors as the product of the sizes of its node sets. To evaluate fewer, each set is
-    first reduced to its distinct *views*, the parts of a state that the property reads (`Property.view`). Results are
-    cached for the reduced sets.
+    An abstract state stands for every combination of one node per process. To evaluate fewer combinations, each
+    process's set of nodes is first reduced to its distinct *views*. A view is the part of a state that the property
+    reads (`Property.view`). Results are cached for the reduced sets.
     """
 
     def __init__(self, checked: Property, steps: StepTable) -> None:

@@ -47,7 +47,10 @@ class NodeEffects:
 
 
 class LocalSearch:
-    """Explores single processes within a round. `key_after(key, node)` returns the key after entering a node."""
+    """Explores the steps of one process at a time within a round.
+
+    `key_after(key, node)` returns the abstraction key that a process has after it enters `node`.
+    """
 
     def __init__(self, current: RoundSteps, key_after: Callable[[int, int], int]) -> None:
         self._round = current
@@ -88,10 +91,10 @@ class LocalSearch:
     def _compute_exits(
         self, position: LocalPosition, winner: int | None, stance: Stance, nodes: NodeSet, inbox: int
     ) -> list[Exit]:
-        """Execute every input and every message of the inbox in each node, and group the results by their position.
+        """Execute every input and inbox message in each node, and group the results by the position that they reach.
 
-        The first `Exit` collects the steps that keep the position. The nodes that these steps reach belong to the same
-        abstract state, so their steps are executed too.
+        The first `Exit` collects the steps that leave the position unchanged. These steps reach nodes of the same
+        abstract state, so the steps of those nodes are executed too.
         """
         _require_small(inbox.bit_count())
         effects = self._steps.effects.values

@@ -50,7 +50,7 @@ class Naming:
         return self._keys.number(key)
 
     def _compute_without_case(self, ghost: int, keys: tuple[int, ...]) -> tuple[StateName, int]:
-        """Return the canonical name that predicts nothing about the voting, and the permutation that leads to it."""
+        """Return the canonical name that has no voting prediction, and the permutation that leads to that name."""
         return self.canonical(StateName(self._no_prediction, False, ghost, keys))
 
     def canonical(self, name: StateName) -> tuple[StateName, int]:
@@ -75,7 +75,10 @@ class Naming:
         return tuple([self._permuted_key(keys[pid], permutation) for pid in old_pids])
 
     def _sorting_permutation(self, case: VotingCase, keys: tuple[int, ...]) -> int:
-        """Return the permutation that sorts the processes. It is canonical if no ghost or key contains a pid."""
+        """Return the permutation that sorts the processes.
+
+        This permutation yields the canonical name, provided that neither the ghost nor any key contains a pid.
+        """
         winner, stances = case
         names = list(range(len(keys)))
         for pids in self._interchangeable:

@@ -2,8 +2,8 @@
 
 A step belongs to the round in which it ends. Earlier rounds leave two things behind, and neither is assumed harmless:
 
-- *Stale* messages. Every node in this round receives all messages from the earlier abstract states that lead to the
-  node's abstract state.
+- *Stale* messages. If an abstract state of an earlier round leads to an abstract state of this round, then all its
+  messages are delivered to the nodes of the later state.
 - *Dormant* nodes, which have not entered this round. Dormant nodes that have the same key and look the same to every
   property form a *class*. Abstract states store only one node of each class, its *example*, which can do whatever any
   node of the class can do.
@@ -65,7 +65,11 @@ class RoundSteps:
         )
 
     def classify_dormant_nodes(self) -> None:
-        """Group all explored nodes by signature, and split the groups until permutations map classes to classes."""
+        """Divide all explored nodes into classes.
+
+        The nodes are first grouped by signature. The groups are then split until every permutation maps each class to a
+        whole class.
+        """
         nodes = self.steps.nodes
         dormant = [node for representative in self.steps.inputs for node in nodes.orbit(representative)]
         examples = _first_with_same({node: self._signature(node) for node in dormant})
@@ -105,7 +109,7 @@ class RoundSteps:
         return self.steps.with_all_images(mask_of(first.values()))
 
     def deliver_stale(self, nodes: frozenset[int], stale: int) -> bool:
-        """Deliver messages of earlier rounds to those `nodes` that are in this round; return whether an effect is new.
+        """Deliver messages of earlier rounds to the `nodes` that are not dormant. Return whether any effect is new.
 
         `stale` must include all permuted images of its messages. A new effect is added to the node's `own_effects`, so
         the abstract states must then be expanded again.
@@ -137,7 +141,7 @@ class RoundSteps:
         return [steps.permuted_effect(effect, permutation) for effect in effects]
 
     def _compute_waking_effects(self, example: int, event: int) -> list[int]:
-        """Return the effects with which a message brings any dormant node of a class into this round."""
+        """Deliver a message to each dormant node of a class, and return the effects that enter this round."""
         effects = set()
         for node in self._classes[example]:
             effect = self.steps.delivery_effect(node, event, "newer")
@@ -159,7 +163,7 @@ class RoundSteps:
         return False
 
     def _add_departure(self, departures: defaultdict[int, set[int]], node: int, effect: int) -> None:
-        """Save an effect for a later round, with all its images, because that round may rename the processes."""
+        """Save an effect and all its images for a later round. That round needs the images if it renames processes."""
         steps = self.steps
         queue = [(node, effect)]
         for node, effect in queue:  # it grows during the loop
@@ -191,10 +195,10 @@ class RoundSteps:
             raise AlarmError(f"a message of round {self.number} may affect a process that stays in an earlier round")
 
     def verify_ghosts(self, ghosts: Collection[int]) -> None:
-        """Raise AlarmError unless the constraint lets steps of earlier rounds move before the steps of this round.
+        """Raise AlarmError unless the constraint allows steps of earlier rounds to be moved before this round's steps.
 
-        The sorted order must be allowed, and must lead to the same ghost. `ghosts` lists the ghosts of this round's
-        abstract states.
+        The reordered steps must still satisfy the constraint, and must lead to the same ghost. `ghosts` lists the
+        ghosts of this round's abstract states.
         """
         next_ghost = self.steps.next_ghost
         for label in sorted(self._ignored_labels):

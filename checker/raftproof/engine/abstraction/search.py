@@ -30,7 +30,7 @@ MAX_WALKED_EVENTS = 3_000_000
 
 
 def whole_state(_: Value, state: Value) -> Value:
-    """Use the whole state as the abstraction key, so that only states that differ just in their messages are merged."""
+    """Use the whole process state as the abstraction key. States are then merged only if just their messages differ."""
     return state
 
 
@@ -132,7 +132,7 @@ class AbstractionSearch:
         self._split_into_cases(boundary)
 
     def _split_into_cases(self, boundary: dict[StateName, AbstractState]) -> None:
-        """Start the current round with one copy of each given abstract state for each voting case."""
+        """Start the current round by copying each abstract state in `boundary` once for every voting case."""
         for name, state in boundary.items():
             for case in voting_cases(len(self._system.processes), self._steps.clock.voting):
                 self._tick()
@@ -220,7 +220,7 @@ class AbstractionSearch:
         return Waypoint(self._rounds[-1].round.number, name)
 
     def _confirm_violation(self) -> None:
-        """Look for a real behaviour that violates a property, on the way to the state that raised the alarm."""
+        """Look for a real behaviour that violates a property, by searching towards the state that raised the alarm."""
         if self._waypoint is None:
             return
         invariants = [checked for checked in self.monitor.properties if checked.kind is PropertyKind.ALWAYS]
@@ -307,4 +307,7 @@ class AbstractionSearch:
         return self._steps.answers([update for current in self._rounds for update in current.round.ghost_updates])
 
     def verify_symmetry(self) -> None:
-        """Do nothing: `run` has verified the symmetry, because a permuted step may raise an alarm or be a witness."""
+        """Do nothing, because `run` has already verified the symmetry.
+
+        The check cannot wait until after `run`, because a permuted step may raise an alarm or be a witness.
+        """

@@ -133,10 +133,11 @@ class RoundStates:
                 return exits
 
     def _inbox(self, name: StateName, pid: int, network: int) -> int:
-        """Return the mask of the messages to deliver to a process. Extra messages are sound: they only add behaviours.
+        """Return the mask of the messages to deliver to a process.
 
-        The winner of a round has by far the most nodes. Winners with the same key therefore pool all messages for which
-        `Voting.is_evidence` is false. This makes more inboxes equal, so that cached results can be reused.
+        The winner of a round has by far the most nodes, so it pays to reuse its cached results. To make more of its
+        inboxes equal, all abstract states in which the winner has the same key share the messages for which
+        `Voting.is_evidence` is false. Delivering these extra messages is sound, because it only adds behaviours.
         """
         inbox = network & self._steps.addressed_to[pid]
         if name.has_winner and pid == name.case.winner:

@@ -156,8 +156,9 @@ class StepTable:
     def _compute_frames(self, node: int) -> tuple[int, list[int]]:
         """Return a node's representative, and for each sender a permutation that maps the representative to the node.
 
-        If swapping two senders leaves the representative unchanged, the permutations attribute the messages of both to
-        the sender with the lower pid, so that only one of the two deliveries is executed.
+        If swapping two senders leaves the representative unchanged, their messages have symmetric effects. The
+        permutations are then chosen so that both messages appear to come from the sender with the lower pid, and only
+        that delivery needs to be executed.
         """
         group = self.group
         representative, permutation = self.nodes.origin(node)
@@ -237,7 +238,7 @@ class StepTable:
     def require_short(self, length: int) -> None:
         """Raise OverflowError if a chain of steps or rounds is too long, so that a search without the clock takes over.
 
-        The system that is explored with a clock may be infinite even if the system of that next search is finite.
+        That search may still finish, because the system that it explores may be finite even if this one is infinite.
         """
         if length > MAX_CHAIN_LENGTH and self.clock is not ONE_ROUND:
             raise OverflowError(f"a counter may grow without end (more than {MAX_CHAIN_LENGTH} steps in a row)")
@@ -265,7 +266,7 @@ class StepTable:
         return self._messages([self.events.number(delivery) for delivery in deliveries])
 
     def _messages(self, events: list[int]) -> int:
-        """Return the mask of some deliveries, and register them with their receivers."""
+        """Return the given delivery events as a bit mask, and add each one to its receiver's `addressed_to` mask."""
         for event in events:
             self.addressed_to[self.events.values[event].pid] |= 1 << event
         return mask_of(events)
@@ -319,7 +320,10 @@ class StepTable:
         return None if constraint.forbids(ghost, *arguments) else ghost
 
     def answers(self, ghost_updates: list[tuple[int, int]]) -> Answers:
-        """Return the model's recorded results for the audits, including the given (ghost, label) updates."""
+        """Return the results of the recorded calls into the model, so that the audits can check them.
+
+        `ghost_updates` lists the (ghost, label) pairs whose results should be included as well.
+        """
         observations = []
         for ghost, label in ghost_updates:
             arguments = self.arguments(self._examples[label])
@@ -340,7 +344,10 @@ class StepTable:
         return self._messages([self._permuted_event(event, permutation) for event in bits_of(messages)])
 
     def _compute_permuted_effect(self, effect: int, permutation: int) -> int:
-        """Return the image of an effect. Once the image is allowed, the steps with the original effect are checked."""
+        """Return the image of an effect under a permutation.
+
+        When the constraint allows the image, the original effect counts as allowed too, and its steps are then checked.
+        """
         if permutation == IDENTITY or effect == IMPOSSIBLE:
             return effect
         node, sent, label = self.effects.values[effect]
@@ -370,7 +377,11 @@ class StepTable:
         return names[pid], image
 
     def _permute_label(self, label: Value, names: Permutation) -> Value:
-        """Return the image of a label. Models cannot permute labels, so this permutes a step that has the label."""
+        """Return the image of a label under a permutation.
+
+        Models cannot permute labels. So this method permutes a step that has the label, and returns that step's new
+        label.
+        """
         call = self.permuted_call(self._examples[self.labels.number(label)], self.group.number_of[names])
         pid, before, input = self.arguments(call)
         step = self.semantics.step(pid, before, input)

@@ -1,4 +1,4 @@
-"""Verifies the steps that a search derived by symmetry, by executing them.
+"""Executes the steps whose effects a search derived by symmetry, to verify that those effects are correct.
 
 The step properties are evaluated on these steps too, unless every step property is declared symmetric and
 `System.permute_outputs` shows that the outputs differ only by the permutation.
@@ -16,8 +16,9 @@ from raftproof.model import Step
 def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
     """Verify that permuting the arguments of the model permutes its results. Raises AsymmetryError or AlarmError.
 
-    `tells_names_apart` says that a step property may depend on process names. In that case, or with `System.audit`, all
-    permutations of all steps are covered. Otherwise only the recorded steps are repeated, under `Symmetry.step_probes`.
+    `tells_names_apart` is true if a step property may depend on process names. In that case, or with `System.audit`,
+    the check covers all permutations of all steps. Otherwise it repeats only the recorded steps, and only under the
+    permutations in `Symmetry.step_probes`.
     """
     _verify_constraint(steps)
     if steps.semantics.system.audit or tells_names_apart:
@@ -34,9 +35,9 @@ def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
 
 
 def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:
-    """Yield the permutations that apply each generator to each image of a step.
+    """Yield permutations that lead from a step to each of its images, each followed by one generator of the group.
 
-    Verifying these is enough, because every permutation is a composition of generators.
+    It is enough to verify these permutations, because every permutation is a composition of generators.
     """
     images = {call}
     queue = [IDENTITY]

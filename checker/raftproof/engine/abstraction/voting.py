@@ -1,9 +1,10 @@
 """Split a round into cases according to how the processes vote.
 
 Including votes in the abstraction keys would multiply the abstract states. Without any knowledge of votes, however, a
-process could vote for two candidates. So each case predicts just enough: the first winner of the round, and either a
-quorum that votes for nobody else, or so many processes that do not vote for this winner that it has no quorum. The
-second kind of case covers faulty rules that let a process win without a quorum.
+process could vote for two candidates. So each case predicts the first winner of the round, and just enough about the
+votes. There are two kinds of case. In the first kind, the processes of one quorum vote for nobody but the winner. In
+the second kind, so many processes withhold their vote that the winner cannot have a quorum. The second kind covers
+faulty rules that let a process win without a quorum.
 """
 
 import enum
@@ -50,7 +51,10 @@ def permits_vote(winner: int | None, stance: Stance, reading: ClockReading) -> b
 
 
 def voting_cases(processes: int, voting: Voting | None) -> Iterator[VotingCase]:
-    """Yield cases that together permit every first winner and every distribution of votes, whatever the quorum is."""
+    """Yield cases that together cover every first winner and every distribution of votes.
+
+    The cases cover all of these even if the declared quorum size is wrong.
+    """
     if voting is None:
         yield no_prediction(processes)
         return

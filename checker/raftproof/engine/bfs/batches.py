@@ -69,7 +69,7 @@ class Chunk(NamedTuple):
 
 
 def count_stuck(chunk: Chunk, output: BfsSuccessors) -> int:
-    """Return the number of states in a chunk that were expanded, and have no successor."""
+    """Return how many of a chunk's expanded states have no successor. Deferred states are not counted."""
     expanded = len(chunk.states) - int(output.misses.counts[DEFERRED_COUNT])
     sources = output.sources[: output.counts[SUCCESSOR_COUNT]]
     if len(sources) == 0:

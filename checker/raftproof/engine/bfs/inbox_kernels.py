@@ -104,9 +104,10 @@ def operation_key(inbox, operator, operand):
 
 @kernel
 def compute_operations(inboxes, keys, first, scratch):
-    """Compute and store the operations `keys[first:]`. Return the position reached, which is early if a table is full.
+    """Compute and store the results of the operations `keys[first:]`, stopping early if a table is full.
 
-    `scratch` must be longer than every inbox.
+    Return the position of the first unprocessed key, or `keys.size` if all are done. `scratch` must be longer than
+    every inbox.
     """
     counts = inboxes.counts
     for position in range(first, keys.size):
@@ -153,7 +154,7 @@ def apply_operation(inboxes, key, messages):
 
 @kernel
 def insert_message(inboxes, messages, length, message):
-    """Insert a message at its canonical position, unless a set already has it; return the new length."""
+    """Insert a message at its canonical position, and return the new length. A SET inbox ignores duplicates."""
     target = 0
     if inboxes.kind == QUEUES:
         while target < length and inboxes.senders[messages[target]] <= inboxes.senders[message]:
@@ -189,7 +190,10 @@ def intern_inbox(inboxes, messages, length):
 
 @kernel
 def find_inbox(inboxes, messages, length):
-    """Return the number of a list of messages. If it is absent, return `~slot` (negative) for its free slot."""
+    """Return the number of the inbox that consists of `messages[:length]`.
+
+    If there is no such inbox, return the negative number `~slot`, where `slot` is the free slot for this inbox.
+    """
     slots = inboxes.slots
     slot = home_slot(hash_row(messages, length), slots.size)
     while slots[slot] != EMPTY:
@@ -209,7 +213,7 @@ def find_inbox(inboxes, messages, length):
 
 @kernel
 def rehash_inboxes(inboxes):
-    """Enter all inboxes into new slots, which are all EMPTY."""
+    """Rebuild the hash table of the inboxes. All of `inboxes.slots` must be EMPTY before the call."""
     for inbox in range(inboxes.counts[INBOX_COUNT]):
         start = inboxes.starts[inbox]
         length = inboxes.lengths[inbox]
@@ -222,9 +226,10 @@ def rehash_inboxes(inboxes):
 
 @kernel
 def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
-    """List and store the choices of `keys[first:]`. Return the position reached, which is early if a table is full.
+    """Compute and store the choices for each key in `keys[first:]`, stopping early if a table is full.
 
-    A key is deferred if one of its steps or inboxes is missing.
+    Return the position of the first unprocessed key, or `keys.size` if all are done. A key is deferred if it needs a
+    step or an inbox that has not been computed yet.
     """
     counts = choices.counts
     for position in range(first, keys.size):
@@ -250,7 +255,7 @@ def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
 
 @kernel
 def list_choices(node, inbox, local, inboxes, lossy, choices, misses):
-    """Append the choices of a process to `choices.items`. Return their number, or UNKNOWN after a miss."""
+    """Append the choices of a process to `choices.items`. Return how many there are, or UNKNOWN after a cache miss."""
     end = choices.counts[CHOICE_COUNT]
     known = True
     first_input = local.input_starts[node]

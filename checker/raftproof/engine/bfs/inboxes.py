@@ -32,7 +32,7 @@ INBOX_KINDS = {Network.DUPLICATING: SET, Network.UNORDERED: MULTISET, Network.FI
 
 
 class Inboxes:
-    """Owns the `InboxArrays`, and resolves MISS_INBOX."""
+    """Owns the `InboxArrays`, and computes the inbox operations that kernels report as missing (MISS_INBOX)."""
 
     def __init__(self, network: Network, tables: Tables) -> None:
         self._network = network
@@ -73,7 +73,7 @@ class Inboxes:
         return network
 
     def contents(self, network: Iterable[int]) -> Contents:
-        """Return a network, given as the inbox of each process, as a value of the model."""
+        """Convert a network from one inbox number per process into the `Contents` value that the model uses."""
         envelopes = []
         for inbox in network:
             start = self._starts[inbox]
@@ -103,7 +103,10 @@ class Inboxes:
 
 
 class Choices:
-    """Owns the `ChoiceArrays`, and resolves MISS_CHOICES. With `lossy`, losing a message is a choice too."""
+    """Owns the `ChoiceArrays`, and computes the choices that kernels report as missing (MISS_CHOICES).
+
+    If `lossy` is true, losing a message is also a choice.
+    """
 
     def __init__(self, lossy: bool, tables: Tables, inboxes: Inboxes) -> None:
         self._lossy = lossy
@@ -130,7 +133,10 @@ class Choices:
         self._tables.compute_entries(keys, compute)
 
     def _make_room(self, key: int) -> None:
-        """Make room for the choices of one node and inbox. Raises MemoryError if they do not fit into a span."""
+        """Make room for the choices of the node and the inbox that are packed into `key`.
+
+        Raises MemoryError if the number of choices could exceed LENGTH_MASK, the largest length that can be stored.
+        """
         node = key >> 32
         inbox = key & LOW_32
         max_length = int(self._tables.input_counts.array[node]) + 2 * int(self._inboxes.lengths[inbox])

@@ -233,7 +233,10 @@ def span_key(state, pid, networks, tables):
 
 @inline
 def prefetch_steps(span, state, networks, tables):
-    """Prefetch the move of each step in a span, and the inboxes after its sends."""
+    """Prefetch the table entries that `take_step` will read for the list of choices at `span`.
+
+    For each step, these entries are its move and the operations that add its messages to their receivers' inboxes.
+    """
     local = tables.local
     vector = state >> 32
     network = state & LOW_32
@@ -293,10 +296,10 @@ def take_step(step, processes, tables, output, source):
 
 @inline
 def write_successor(vector, permutation, processes, tables, output, source):
-    """Write the least permutation of a successor to the output; return False after a miss.
+    """Write the least permutation of a successor to the output. Return False after a cache miss.
 
-    `permutation` has already been applied to `vector`, and made it least. It must still be applied to the network,
-    which is in `scratch.after`.
+    `vector` is already the least vector, and `permutation` is the permutation that produced it. This function applies
+    the same permutation to the successor's network, which is in `scratch.after`.
     """
     scratch = output.scratch
     is_same_network = permutation == 0 and compare_rows(scratch.after, scratch.before, processes) == 0
@@ -331,11 +334,11 @@ def write_successor(vector, permutation, processes, tables, output, source):
 
 @inline
 def find_least_network(vector, permutation, processes, tables, output):
-    """Write the least network that goes with a least vector to `scratch.least`.
+    """Find the least network among the permutations that produce the least vector, and write it to `scratch.least`.
 
-    If several permutations give the least vector, the network decides between them. They are `permutation`,
-    followed by each one that leaves the vector unchanged. Return how many of them give the least network, which is
-    the size of the state's stabiliser; UNKNOWN after a miss.
+    `permutation` produces the least vector. So does `permutation` combined with any permutation that leaves `vector`
+    unchanged, so all these combinations are tried. Return how many of them produce the least network, or UNKNOWN after
+    a cache miss. This count is the size of the state's stabiliser (the permutations that leave the state unchanged).
     """
     scratch = output.scratch
     rows = tables.vectors.rows
@@ -393,7 +396,10 @@ def sort_by_shard(output):
 
 @kernel
 def write_initial(vector, network, stabiliser_size, output):
-    """Make a state the only successor in `output`, so that it can be absorbed. It must be its own least permutation."""
+    """Write an initial state to `output` as the only successor, so that `absorb_states` can store it.
+
+    The state must already be the least of its permutations.
+    """
     row = output.rows[0]
     processes = network.size
     copy_row(network, row)
@@ -410,9 +416,10 @@ def write_initial(vector, network, stabiliser_size, output):
 
 @kernel
 def absorb_states(shard, shard_number, output, done, permutation_count):
-    """Store the new states among the successors that belong to a shard, skipping the first `done` successors.
+    """Go through the successors that belong to a shard, and store those that are new.
 
-    Return how many successors are now done. That is fewer than all if the shard has no room for another block.
+    The first `done` of the shard's successors are skipped, because an earlier call has processed them. Return the new
+    value of `done`. The function stops early if the shard has no room for another block of states.
     """
     processes = shard.networks.shape[1]
     counts = shard.counts
@@ -454,7 +461,10 @@ def absorb_states(shard, shard_number, output, done, permutation_count):
 
 @inline
 def prefetch_networks(shard, output, start, stop):
-    """Prefetch the successors `by_shard[start:stop]`, the home slots of their networks, and the networks there."""
+    """Prefetch the memory that `absorb_states` reads to look up the networks of the successors `by_shard[start:stop]`.
+
+    For each successor, that is its row, the home slot of its network, and the stored network to which that slot points.
+    """
     for position in range(start, stop):
         number = output.by_shard[position]
         read_ahead(output.rows, number * output.rows.shape[1])

@@ -82,7 +82,10 @@ def by_state(search: BfsSearch, flags: Array) -> Array:
 
 
 def by_initial_vector(future: BfsSearch, flags: Array) -> Array:
-    """Given a flag for each state of `future`, return for each vector the flag of its state with an empty network."""
+    """Convert one flag per state of the search `future` into one flag per vector.
+
+    Each vector gets the flag of the initial state that consists of this vector and an empty network.
+    """
     result = np.zeros(len(future.vectors), np.bool_)
     for shard, offset, initial_count in zip(future.shards, shard_offsets(future)[:-1], future.levels[1], strict=True):
         result[shard.vector_numbers()[:initial_count]] = flags[offset : offset + initial_count]
@@ -119,7 +122,7 @@ def find_predecessors(search: BfsSearch) -> Predecessors | None:
 
 
 def has_goal(search: BfsSearch, evaluator: StateEvaluator, vector: Array) -> bool:
-    """Return whether the goal is true in a vector. Raises ModelError if its permutations disagree."""
+    """Return whether the goal is true in a vector. Raises ModelError if renaming the processes changes the answer."""
     processes, ghost = search.tables.vector(vector)
     state = GlobalState(processes, frozenset(), ghost)
     symmetry = search.symmetry

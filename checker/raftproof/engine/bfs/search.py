@@ -203,9 +203,10 @@ class BfsSearch:
         self.visited_all = True
 
     def after_loss(self) -> "BfsSearch":
-        """Run and return a second search, of everything that can happen after a visited state loses all its messages.
+        """Run and return a second search, which explores what can happen after a visited state loses all its messages.
 
-        The second search shares the tables of this one. Its initial states are all vectors, each with an empty network.
+        The second search starts from every known vector, combined with an empty network. Both searches share their
+        tables.
         """
         search = copy(self)
         search._forget_states()
@@ -351,10 +352,10 @@ class BfsSearch:
         self._report(name, [events, *longer])
 
     def _report(self, name: str, candidates: Iterable[list[Event]]) -> None:
-        """Shrink the first candidate that violates a property, and record it as the counterexample.
+        """Shrink the first candidate path that violates the property `name`, and record it as the counterexample.
 
-        The search knows its states only up to symmetry, and the property may be violated under other names only. So
-        each candidate is tried under every permutation.
+        The search knows its states only up to symmetry, so a path may violate the property only after its processes are
+        renamed. Each candidate is therefore tried under every permutation.
         """
         for events in candidates:
             for permutation in self.symmetry.permutations:

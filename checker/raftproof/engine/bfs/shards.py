@@ -33,7 +33,10 @@ LIST_GROWTH = 1.2
 
 
 class Shard:
-    """Owns the `ShardArrays`. Before they grow, it calls `afford` with the extra bytes, which may raise MemoryError."""
+    """Owns and grows the `ShardArrays`.
+
+    Before an array grows, the shard calls `afford` with the number of extra bytes. `afford` may raise MemoryError.
+    """
 
     def __init__(self, processes: int, afford: Callable[[int], None]) -> None:
         self._afford = afford
@@ -66,7 +69,7 @@ class Shard:
         )
 
     def row(self, number: int) -> list[int]:
-        """Return the inbox of each process and then the vector of a state, as in a row of `BfsSuccessors.rows`."""
+        """Return a state in the layout of `BfsSuccessors.rows`: the inbox of each process, followed by the vector."""
         state = int(self._states[number])
         return [*self._networks[state & LOW_32].tolist(), state >> 32]
 
@@ -85,7 +88,7 @@ class Shard:
         self._states[first : self.states].sort()
 
     def index(self) -> Array:
-        """Return a map from hash slot to state number. It is built only for `find`, to save memory."""
+        """Build the map from hash slots to state numbers that `find` needs. To save memory, it is not kept."""
         numbers = np.zeros(self._state_slots.size, np.int32)
         kernels.number_slots(self._states, self.states, self._state_slots, numbers)
         return numbers

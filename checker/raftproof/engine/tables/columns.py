@@ -127,14 +127,14 @@ def with_room(array: Array, *min_shape: int, fill: int = 0) -> Array:
 
 
 def resized(array: Array, shape: Sequence[int], fill: int = 0) -> Array:
-    """Return a copy with a larger shape, in which every item has the same indexes."""
+    """Return a copy of an array with a larger shape. Existing items keep their indexes, and new items are `fill`."""
     larger: Array = np.full(shape, fill, array.dtype)
     larger[tuple(slice(length) for length in array.shape)] = array
     return larger
 
 
 def is_crowded(count: int, slots: Array) -> bool:
-    """Return whether a hash table with `count` entries must grow. Kernels stop adding at the same load."""
+    """Return whether a hash table with `count` entries must grow. Kernels use the same threshold to stop adding."""
     return count * 100 > slots.size * MAX_LOAD_PERCENT
 
 

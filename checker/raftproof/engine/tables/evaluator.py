@@ -38,10 +38,11 @@ class BrokenInvariant(NamedTuple):
 
 
 class ViewTable:
-    """The view of one property, applied to all nodes or to all ghosts. Here, both are called *items*.
+    """Stores the results of applying a property's view to all nodes, or to all ghosts. Both are called *items* here.
 
     Two items have the same *signature* if their views are identical under every permutation. The property cannot tell
-    them apart, so it is evaluated for only one. Without a view, each item is its own view and signature.
+    such items apart, so it is evaluated for only one of them. If the property has no view, each item serves as its own
+    view and signature.
     """
 
     def __init__(self, value_of: Callable[[int], Value], view: Callable[[Any], Any] | None, permuted: Column) -> None:
@@ -75,7 +76,7 @@ class ViewTable:
         return self._value_of(item) if self._view is None else self._views.values[self._view_numbers.array[item]]
 
     def values(self, items: Array) -> Iterator[Any]:
-        """Return the views of many items, most of which are the same."""
+        """Return the view of each item. Most items occur many times, so each distinct item is looked up only once."""
         numbers = items.tolist()
         return map({item: self.value(item) for item in set(numbers)}.__getitem__, numbers)
 
@@ -102,9 +103,9 @@ class PropertyEvaluator:
         self._reads_whole_rows = checked.over == "cluster" and not has_views and len(self._permutations) == 1
 
     def find_row(self, wanted: bool, rows: Array) -> int | None:
-        """Return the position of a vector for which the predicate is `wanted`, if any.
+        """Return the position in `rows` of a vector for which the predicate returns `wanted`, or None if there is none.
 
-        Arguments that an earlier call has evaluated are skipped.
+        Arguments that were evaluated in an earlier call are skipped.
         """
         if self._reads_whole_rows:
             return self._find_whole_row(wanted, rows)
@@ -121,7 +122,10 @@ class PropertyEvaluator:
         return None
 
     def _find_whole_row(self, wanted: bool, rows: Array) -> int | None:
-        """Implement `find_row` without filters. Here every vector is a distinct argument, so they would not help."""
+        """Implement `find_row` for a property of the whole cluster, when there is no view and no symmetry.
+
+        Every vector is then a distinct argument, so filtering out repeated arguments would save nothing.
+        """
         states = zip(*(self.states.values(column) for column in rows.T[:-1]), strict=True)
         for position, result in enumerate(map(self.property.says, states, self.ghosts.values(rows[:, -1]))):
             if result is wanted:
@@ -129,11 +133,15 @@ class PropertyEvaluator:
         return None
 
     def _is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:
-        """Return whether the predicate is `wanted` for an argument under any permutation."""
+        """Return whether the predicate returns `wanted` for at least one permutation of an argument."""
         return any(self._result(self._permuted(argument, permutation)) is wanted for permutation in self._permutations)
 
     def _arguments(self, rows: Array) -> Iterator[Array]:
-        """Yield an array for each process, each ordered pair, or the cluster, with the argument from every row."""
+        """Yield the columns of `rows` that the predicate reads together.
+
+        Depending on the property's scope, these are the column of each process, the two columns of each ordered pair,
+        or all columns at once.
+        """
         pids = range(rows.shape[1] - 1)
         match self.property.over:
             case "process":

@@ -62,7 +62,10 @@ STEP_COLUMNS = 6
 
 
 class LocalArrays(NamedTuple):
-    """The steps of single processes. `transitions.Tables` owns and fills these arrays. All but the keys are int32."""
+    """The arrays that describe the steps of individual processes. `transitions.Tables` owns and fills them.
+
+    All arrays are int32, except those that store the keys of a map.
+    """
 
     input_starts: np.ndarray
     """[node] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
@@ -174,9 +177,10 @@ def has_room_for_move(vectors):
 
 @kernel
 def compute_moves(keys, first, local, vectors, misses):
-    """Compute and store the moves of `keys[first:]`. Return the position reached, which is early if a table is full.
+    """Compute and store the move for each key in `keys[first:]`, stopping early if a table is full.
 
-    A key is deferred if its next ghost or the outcome of its step is missing.
+    Return the position of the first unprocessed key, or `keys.size` if all are done. A key is deferred if the ghost
+    after its step, or the outcome of its step, has not been computed yet.
     """
     row = vectors.scratch[NEXT_ROW]
     ghost_column = local.permutations.shape[1]

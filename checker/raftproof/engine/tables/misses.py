@@ -41,7 +41,7 @@ def keys_by_kind(buffers: Iterable[CacheMisses]) -> dict[int, Array]:
 
 
 def sorted_distinct(keys: Array) -> Array:
-    """Return the same as `np.unique`. For keys, sorting is several times as fast."""
+    """Return the distinct keys in increasing order. On these keys, this is several times as fast as `np.unique`."""
     ordered = np.sort(keys)
     is_new = ordered[1:] != ordered[:-1]
     return np.concatenate([ordered[:1], ordered[1:][is_new]])

@@ -39,7 +39,10 @@ def copy_row(row, target):
 
 @inline
 def compare_rows(row, other, length):
-    """Compare the first `length` items; return a negative number, 0 or a positive one for less, equal or greater."""
+    """Compare the first `length` items of two rows lexicographically.
+
+    The result is negative if `row` is less than `other`, 0 if they are equal, and positive if `row` is greater.
+    """
     for position in range(length):
         if row[position] != other[position]:
             return row[position] - other[position]
@@ -104,7 +107,10 @@ def find_row(rows, slots, row, row_hash):
 
 @inline
 def intern_row(rows, slots, count, row, row_hash):
-    """Return the number of a row in a set of `count` rows. A new row gets `count`, which the caller must increase."""
+    """Return the number of a row in a set of `count` rows, adding the row if it is new.
+
+    A new row gets the number `count`. The caller must then increase its count of rows.
+    """
     number = find_row(rows, slots, row, row_hash)
     if number >= 0:
         return number
@@ -116,7 +122,7 @@ def intern_row(rows, slots, count, row, row_hash):
 
 @kernel
 def rehash_rows(rows, slots, count):
-    """Enter the first `count` rows into new slots, which are all EMPTY."""
+    """Rebuild the hash table for the first `count` rows. All of `slots` must be EMPTY before the call."""
     for number in range(count):
         slot = home_slot(hash_row(rows[number], rows.shape[1]), slots.size)
         while slots[slot] != EMPTY:

@@ -59,7 +59,7 @@ Resolver = Callable[[Array], None]
 
 
 class ExecutedStep(NamedTuple):
-    """A step as values of the model, in the order in which constraints and properties take them."""
+    """A step, given as model values instead of numbers. The fields are in the order of a constraint's arguments."""
 
     pid: int
     before: Value
@@ -81,7 +81,7 @@ class BrokenStepError(Exception):
 
 
 class Tables:
-    """The numbered nodes, messages, steps and ghosts of a system that are known so far. Owns the `LocalArrays`."""
+    """Numbers a system's nodes, messages, steps and ghosts as they are discovered, and owns the `LocalArrays`."""
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor) -> None:
         self.semantics = semantics
@@ -228,7 +228,11 @@ class Tables:
         return self._execute(self.befores.array[step], self._inputs[step], permutation)
 
     def _execute(self, node: int, input: Value, permutation: int) -> ExecutedStep:
-        """Execute a permuted step. The result's `step` is None if the input is disabled, or any exception raised."""
+        """Execute a permutation of the step in which `node` takes `input`.
+
+        The `step` field of the result is None if the input is disabled. If the process raised an exception, the field
+        contains that exception.
+        """
         pid, before = self.nodes.values[self.permuted_nodes.array[node, permutation]]
         if permutation != 0:
             permute = self._permute_input[self.semantics.same_process[pid]]
@@ -325,7 +329,10 @@ class Tables:
         return self._append_step(node, input, label)
 
     def _new_raising_step(self, node: int, input: Value) -> int:
-        """Number a step that raised. Raises BrokenStepError if there is no constraint that could forbid it."""
+        """Assign a number to a step in which the process raised an exception.
+
+        Raises BrokenStepError if the system has no constraint, because nothing can then forbid the step.
+        """
         if self._constraint is None:
             raise BrokenStepError(RAISED, node, input)
         own_label = self.labels.number(object())  # a unique label, because there is no result to compute one from
@@ -355,9 +362,9 @@ class Tables:
         return permuted
 
     def _number_label(self, probed: list[ExecutedStep]) -> int:
-        """Return the number of a new step's label. `probed` contains the step, followed by its form under each probe.
+        """Return the number of a new step's label. `probed` contains the step itself, followed by its permuted copies.
 
-        A constraint without labels may read anything in a step, so each step then gets a label of its own.
+        A constraint that defines no labels may read any part of a step. In that case, each step gets a unique label.
         """
         step = self.step_rows.count
         if not isinstance(self._constraint, LabelledConstraint):
@@ -391,7 +398,10 @@ class Tables:
         self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
 
     def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
-        """Return the ghost after the step `example`, permuted by `_probes[probe]`, or None if the step is forbidden."""
+        """Pass a step to the constraint, and return the next ghost, or None if the constraint forbids the step.
+
+        The constraint sees the step `example` under the permutation `_probes[probe]`.
+        """
         assert self._constraint is not None
         if example in self._raising:
             pid, before, input, _ = self.executed(example, self._probes[probe])
@@ -425,7 +435,10 @@ class Tables:
             self._sends.append(message)
 
     def _broken_property(self, step: int) -> str | None:
-        """Return the name of a property that a step violates under any probe, or None. Predicates may be asymmetric."""
+        """Return the name of a property that a step violates, or None if it violates no property.
+
+        A predicate may depend on process names, so the step is checked under every permutation in `_probes`.
+        """
         for permutation in self._probes:
             broken = self.monitor.broken_by_step(*self.executed(step, permutation), self.depth)
             if broken is not None:

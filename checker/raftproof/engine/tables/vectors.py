@@ -17,7 +17,7 @@ from raftproof.model import Value
 
 
 class Vectors:
-    """Owns the `VectorArrays`, and resolves MISS_MOVE."""
+    """Owns the `VectorArrays`, and computes the moves that kernels report as missing (MISS_MOVE)."""
 
     def __init__(self, tables: Tables) -> None:
         self._tables = tables
@@ -68,10 +68,11 @@ class Vectors:
         return int(move) >> PERMUTATION_BITS
 
     def fingerprints(self) -> bytes:
-        """Return two uint64 for each vector: a hash, and the number of its distinct permutations.
+        """Return two uint64 values for each vector: its hash, and the number of its distinct permutations.
 
-        Fingerprints serve to count the distinct vectors of several searches, which number equal values differently. So
-        the hash is computed from the values themselves, and is the minimum over all permutations.
+        Fingerprints are used to count the distinct vectors across several searches. Each search numbers its values
+        differently, so the hash is computed from the values themselves. It is the least hash of any of the vector's
+        permutations.
         """
         tables = self._tables
         node_hashes = stable_hashes(tables.nodes.values)

@@ -355,12 +355,12 @@ class SingleValueModel(Model):
         }
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Drop most writes of unknown outcome whose values no result depends on.
+        """Drop most of the writes whose outcome is unknown and whose value is not needed to explain any result.
 
-        A failed compare-and-set or a deletion may need some other value to be present, so one such write is kept for
-        each of them. The earliest writes are kept, because they can take effect whenever a later write can.
+        A failed compare-and-set or a deletion may need some other value to be present, so one unneeded write is kept
+        per cas or deletion. The earliest writes are kept, because they can take effect whenever a later write can.
 
-        A subclass that gives these functions another meaning must override this method, too.
+        A subclass that changes the meaning of the operations must also override this method.
         """
         if not {call.operation.function for call in calls} <= {self.reads, "write", "put", "cas", "delete"}:
             return calls
@@ -405,7 +405,11 @@ class SingleValueModel(Model):
         return all(overwritten_at is not None and (each.completed or call.end) < overwritten_at for each in sources)
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Order a value's only write before the first operation that sees it, and treat unseen values as equal."""
+        """Simplify the writes of unknown outcome, so that the search has fewer choices.
+
+        If such a write is the only source of a value, it must take effect before any operation observes that value.
+        Values that no operation observes are all treated as the same value.
+        """
         if type(self).step not in (SingleValueModel.step, KeyValue.step) or all(call.completed for call in calls):
             return calls
         if not self._is_register(calls):
@@ -424,7 +428,7 @@ class SingleValueModel(Model):
         return (operation.value[1] if operation.function == "cas" else operation.value,)
 
     def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
-        """Return the values that results depend on, and those that a cas of unknown outcome could turn into them."""
+        """Return the values that results depend on, plus any value that could become one through an unknown cas."""
         todo = [distinct(self.absent)]
         sources: dict[Hashable, list[Hashable]] = {}  # maps a cas's new value to the values that it may replace
         for call in calls:

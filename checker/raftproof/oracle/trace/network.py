@@ -67,7 +67,7 @@ class DuplicatingNetwork:
         return self._sent.get(message)
 
     def all_sent(self) -> Iterable[tuple[Any, Any]]:
-        """Return the remembered messages with their contents, the newest first. Not valid for the subclasses."""
+        """Return the remembered messages with their contents, newest first. Subclasses do not support this method."""
         return reversed(self._sent.items())
 
     def _not_sent(self) -> Exception:

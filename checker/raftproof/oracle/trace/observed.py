@@ -44,9 +44,10 @@ CONSEQUENCES = {
 
 
 def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
-    """Return whether a follower passes through the log `after` if it handles a message one entry at a time.
+    """Return whether the log `after` can occur while a follower with the log `before` is handling `append`.
 
-    Such a follower first deletes its conflicting entries, from the end, and then appends the new entries in order.
+    The follower is assumed to change one entry at a time. It first deletes its conflicting entries, starting from the
+    end, and then appends the new entries in order.
     """
     entries = append.entries
     has_previous = before.term_at(entries.start) == append.prev_term
@@ -93,7 +94,10 @@ class ObservedStep(ActionSequence):
             raise violation
 
     def start(self, is_first: bool) -> None:
-        """Take the actions of a start. A server may go on to an election at once, and a sole voter may win it."""
+        """Take the actions of a server that starts or restarts.
+
+        In the same step, the server may begin an election. If it is the sole voter, it may also win that election.
+        """
         state = self._step.state
         has_next_term = state.term == self.now.current_term + 1
         is_sole = is_sole_voter(self.n, self.now, self._actions.when_appended)
@@ -154,14 +158,18 @@ class ObservedStep(ActionSequence):
         return is_silent or is_sole_voter(self.n, self.now, self._actions.when_appended)
 
     def _abstains(self) -> bool:
-        """Return whether a server that may not be a voter starts an election without voting for itself."""
+        """Return whether the server starts an election without voting for itself, and is possibly not a voter."""
         state = self._step.state
         if state.role != "candidate" or state.vote is not None or is_term_received(self._step):
             return False
         return may_be_no_voter(self.n, self.now, self._actions.when_appended)
 
     def store_part_of(self, contents: Iterable[Content]) -> None:
-        """Explain the log of a follower that crashed between the writes for one message, if any message fits."""
+        """Explain the log of a follower that crashed after it had stored only part of a message.
+
+        `contents` describes the messages that the follower may have been handling. If none of them fits the reported
+        log, no action is taken.
+        """
         term, log = self._step.state.term, self._log
         if term < self.now.current_term or (self.now.leader and term == self.now.current_term):
             return
@@ -179,7 +187,11 @@ class ObservedStep(ActionSequence):
             self._note_last_entry(is_late=True)
 
     def count_unreported_vote(self, messages: Iterable[Message]) -> None:
-        """Count the deciding vote of a candidate that won, and crashed between the writes of its first entries."""
+        """Count the votes in `messages` for a candidate that won its election and crashed in the same step.
+
+        The trace does not report the deciding vote, but the entries that the server wrote before the crash show that it
+        had won.
+        """
         if not (self.now.candidate and has_appended(self, self._step, self._log)):
             return
         for message in messages:
@@ -245,7 +257,10 @@ class ObservedStep(ActionSequence):
             super().vote(candidate, term, index, last_term)
 
     def count_vote(self, voter: str, term: int) -> None:
-        """Count a vote, even at a follower: a follower that becomes leader deviates, but may still have a quorum."""
+        """Count a vote, even if the server is a follower.
+
+        A follower that becomes leader deviates from the specification, but it may still have a quorum of votes.
+        """
         now = self.now
         if term == now.current_term and not (now.candidate or now.leader):
             self.now = replace(now, votes_granted=now.votes_granted | {voter})
@@ -263,10 +278,10 @@ class ObservedStep(ActionSequence):
                 self._note_last_entry(is_late=True)
 
     def handle(self, append: Append) -> None:
-        """Handle AppendEntries, and explain a commit index that differs from the one that the message implies.
+        """Handle AppendEntries, even if the reported commit index is not the one that the message implies.
 
-        Another message could have had that effect, because a leader may send any commit index up to its own, after any
-        entry of its log.
+        A different message could have produced the reported commit index. A leader may send entries from any point of
+        its log, together with any commit index up to its own.
         """
         commit = self._step.state.commit
         specified = append.commit if append.commit < append.entries.last else append.entries.last
@@ -296,7 +311,10 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, leader_commit=heard)
 
     def note_matching_entries(self, append: Append) -> None:
-        """Record how far the log matches the leader's message. With pending writes, the acknowledgement comes later."""
+        """Record how far the log matches the leader's message.
+
+        A server with pending writes may acknowledge these entries only in a later step.
+        """
         now = self.now
         if append.term != now.current_term or now.role != "follower":
             return
@@ -357,9 +375,10 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
     def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
-        """Return whether a missing quorum exists according to the reported votes or match indexes.
+        """Return whether `violation` is about a missing quorum, although the reported counts do form a quorum.
 
-        The wrong counts are reported as a deviation of their own, so the missing quorum need not be reported, too.
+        The counts are the votes or the match indexes. Wrong counts are already a deviation of their own, so the missing
+        quorum need not be reported as well.
         """
         state = self._step.state
         now = self.now
@@ -371,7 +390,10 @@ class ObservedStep(ActionSequence):
         return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
 
     def _narrowed(self, violation: StepViolation) -> StepViolation:
-        """Return `violation` under a more specific guard if it fits a known design, so users can allow just that."""
+        """Return `violation`, renamed to a more specific guard if the step fits a known design.
+
+        Users can then allow that design without allowing other violations of the original guard.
+        """
         state = self._step.state
         now = self.now
         received = type(self._step.message)

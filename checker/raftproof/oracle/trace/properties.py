@@ -118,7 +118,7 @@ class SafetyProperties:
         )
 
     def restore(self, server: str, safety: SafetyMonitorState) -> None:
-        """Continue from the monitor state of a server, whose earlier steps were judged elsewhere."""
+        """Load the monitor state of `server`, so that checking can continue after steps that were judged elsewhere."""
         if safety.vote is not None:
             self._votes[server] = safety.vote
         self._acknowledged[server] = safety.acknowledged
@@ -182,10 +182,10 @@ class SafetyProperties:
         self._must_keep.pop(server, None)
 
     def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
-        """Allow `server` to restart from its disk, and return `before` without the state that a crash may lose.
+        """Allow `server` to restart from its disk. Return the state `before`, minus whatever a crash may lose.
 
-        The term may go back, but not below a term in which the server has voted or acknowledged entries. The commit
-        index is reset, because entries that the server has committed may be stored only on other disks.
+        The term may decrease, but not below a term in which the server has voted or acknowledged entries. The commit
+        index is reset, because the entries that the server has committed may be stored only on other servers' disks.
         """
         self.lose_unsynced(server)
         vote = self._votes.get(server)
@@ -202,10 +202,10 @@ class SafetyProperties:
         self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
 
     def _forget_unsent(self, server: str, after_term: int) -> None:
-        """Forget the unsent entries that `server` created as leader of terms after `after_term`, lost in a crash.
+        """Forget the entries that `server` created as leader but never sent, in all terms after `after_term`.
 
-        The server may lead such a term again, and is bound only by entries that another server may have received. If it
-        sent no AppendEntries in the term, another server may lead that term, too.
+        The server has lost these terms in a crash, so it may lead them again. It is then bound only by the entries that
+        another server may have received. If it sent no AppendEntries in a term, any server may lead that term.
         """
         for known in (self._data, self._members):
             for entry in [each for each in known if each.term > after_term]:
@@ -309,7 +309,7 @@ class SafetyProperties:
                 self._check_complete(leader, [server])
 
     def _check_complete(self, leader: str, servers: Iterable[str]) -> None:
-        """Check that a leader has the entries that these servers knew to be committed in earlier terms."""
+        """Check that `leader` has every entry that any of `servers` knew to be committed before the leader's term."""
         led = self._led_terms[leader]
         for server in servers:
             commit = self._commits[server]
@@ -357,9 +357,10 @@ class SafetyProperties:
     # The content of entries
 
     def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
-        """Check that the entries after index `prev` have the same content wherever their index and term appear.
+        """Check that each of `entries` has the same content as any entry seen earlier with the same index and term.
 
-        Raises StepViolation if an entry differs, and InconclusiveError if its earlier data may have been forgotten.
+        The first entry has the index `prev + 1`. Raises StepViolation if the contents differ, and InconclusiveError if
+        the data of the earlier entry may have been forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
             if not entry.term:  # judging cannot continue, because term 0 stands for a missing entry

@@ -60,7 +60,10 @@ class SafetyValidator:
 
     @property
     def step_deviations(self) -> Sequence[Deviation]:
-        """The last step's deviations in order, including allowed deviations, even if the step was rejected."""
+        """The deviations of the last step, in order.
+
+        The list includes allowed deviations, and is available even if the step was rejected.
+        """
         return []
 
     def log_of(self, server: str) -> SpecLog:
@@ -119,8 +122,9 @@ class SafetyValidator:
     def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
         """Check the safety properties for a step with pending writes.
 
-        Two kinds of messages are ignored, because they bind their sender only through their effects: vote requests,
-        which a candidate may send before its own vote is durable, and responses that have waited since an earlier term.
+        The check ignores two kinds of messages. The first is vote requests, which a candidate may send before its own
+        vote is durable. The second is responses that have been waiting since an earlier term. Sending such a message
+        promises nothing in itself, so only its effects are checked.
         """
         starts = step.event == "start"
         if step.disk and step.disk.log:

@@ -169,9 +169,10 @@ class TraceValidator(SafetyValidator):
         return sequence.now
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
-        """Check the content of entries, and also record a violation as a deviation from the responsible action.
+        """Check the content of entries. If the check fails, also record a deviation from the action that is at fault.
 
-        No guard would detect a step that changes only an entry's data, because the specification's logs have no data.
+        The guards alone would miss a step that changes only an entry's data, because the specification's logs contain
+        no data.
         """
         try:
             super()._check_content(step, prev, entries, is_sent)
@@ -211,7 +212,10 @@ class TraceValidator(SafetyValidator):
         return sequence
 
     def _deliverable_to(self, server: str) -> Iterable[tuple[msg.Message, Content]]:
-        """Return the messages that `server` may have been handling when it crashed, which its step does not report."""
+        """Return the messages that `server` may have been handling when it crashed.
+
+        The trace does not report which message that was, so any message sent to the server qualifies.
+        """
         sent = (self._all_sent or self._network).all_sent()
         return ((message, content) for message, content in sent if message.to == server)
 

@@ -5,9 +5,10 @@ on-disk state follows later, and a restart returns to it. This module defines th
 vote, acknowledgement and commit is a *promise*, which the disk must keep from then on. In addition, the disk must
 contain nothing that was not in memory before.
 
-For the log, these are the guards of the *queue model*, which docs/design/disks.md derives from the specification, and
-which is proved for every size. That model writes term and vote at once, and no write fails in it. Outside that model,
-the guards still name causes, but only the safety properties back the verdict.
+The guards on the log come from the *queue model*, which is proved for every size. docs/design/disks.md derives that
+model from the specification. The model assumes that the term and the vote are written immediately, and that no write
+fails. For steps outside the model, the guards still point to the cause of a problem, but the verdict rests on the
+safety properties alone.
 """
 
 from collections.abc import Iterator
@@ -108,7 +109,10 @@ class DiskPromises:
         return replace(server, log=log, acknowledged=acknowledged)
 
     def leave(self, before: SpecServer, after: SpecServer) -> None:
-        """Record a change of the in-memory state. A promise no longer covers entries that a later leader replaces."""
+        """Record that the in-memory state changes from `before` to `after`.
+
+        If a later leader has replaced entries, the server's promises no longer cover those entries.
+        """
         if (before.current_term, before.role) != (after.current_term, after.role):
             for role in (before.role, ANY_ROLE):
                 self._past[before.current_term, role] = PastState(before, before.log.last)
@@ -121,7 +125,10 @@ class DiskPromises:
                 past.kept = min(past.kept, kept)
 
     def origin_of(self, message: msg.Message, now: SpecServer) -> PastState:
-        """Return the state in which `message` was created. Waiting for a write is no different from a network delay."""
+        """Return the server's state at the time when it created `message`.
+
+        The message is judged against that state, because waiting for a write is no different from a network delay.
+        """
         term = message.term - (type(message) is msg.PreVote)
         role = SENDER_ROLES.get(type(message), ANY_ROLE)
         is_new = term == now.current_term and role in (now.role, ANY_ROLE)
@@ -158,7 +165,8 @@ class DiskPromises:
     def broken_promises(self, step: msg.TraceStep, now: SpecServer, counted_itself: int) -> Iterator[StepViolation]:
         """Yield a violation for each promise that the disk does not keep after a step.
 
-        `counted_itself` is the index that the server has committed with itself in the quorum, or 0.
+        `counted_itself` is the server's new commit index if the server had to count itself to reach a quorum. Otherwise
+        it is 0.
         """
         if step.disk is not None and (lack := self._lack(self._promised, now)):
             yield StepViolation(
@@ -212,7 +220,7 @@ def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
 
 
 def own_count(name: str, before: SpecServer, leader: SpecServer) -> int:
-    """Return the leader's new commit index if the quorum for it needs the leader itself, and otherwise 0."""
+    """Return the leader's new commit index if the leader had to count itself to reach a quorum, and otherwise 0."""
     others = leader.matching(leader.commit_index) - {name}
     configurations = (before.configuration, leader.configuration)
     needs_itself = not any(members.is_quorum(others) for members in configurations)

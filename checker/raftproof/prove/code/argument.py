@@ -99,7 +99,11 @@ def quorum_parts() -> Iterator[ProofPart]:
 
 
 def quorums_intersect(is_earlier: Callable[[Set, Term], Term], is_later: Callable[[Set, Term], Term]) -> None:
-    """Prove the specification's quorum axioms for two kinds of quorums, as the code defines them and `may_follow`."""
+    """Prove that the code's definitions of quorums and `may_follow` satisfy the specification's quorum axioms.
+
+    `is_earlier` and `is_later` each define one kind of quorum. A quorum of the first kind must overlap every quorum of
+    the second kind, both in the same configuration and in any configuration that may follow it.
+    """
     g, h = z3.Consts("g h", CONFIGURATION)
     q = arbitrary(frozenset[int], "q")
     r = arbitrary(frozenset[int], "r")
@@ -179,7 +183,10 @@ def confirmed_reads_stay_confirmed() -> None:
 
 
 def messages_stay_justified(cls: type) -> None:
-    """Prove that a sent message stays related after an action of any server, be it sender, receiver or a third."""
+    """Prove that a sent message of class `cls` stays related to the specification's state after any action.
+
+    The server that takes the action may be the sender, the receiver or any other server.
+    """
     spec = SpecState()
     message = any_message(spec, cls, SERVER)
     path.assume(*(spec.value(formula) for formula in lemmas.OF_ROUNDS.values()))
@@ -219,7 +226,11 @@ IS_JUSTIFIED = z3.Function("is_justified", SPEC, INPUT, BOOL)
 
 
 def keeps(n: Term, before: Term, after: Term) -> Term:
-    """Return whether a change by server n keeps the state reachable, and other servers and old messages related."""
+    """Return whether a change by server `n` from `before` to `after` preserves reachability and the relation.
+
+    If `before` is reachable, `after` must be reachable too. Every other server and every message that was related to
+    `before` must still be related to `after`.
+    """
     other = z3.Int("other")
     local = z3.Const("local", LOCAL)
     message = z3.Const("message", INPUT)

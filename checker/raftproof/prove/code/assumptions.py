@@ -81,7 +81,10 @@ def assume_lemmas(spec: SpecState, *groups: Mapping[str, Expression]) -> None:
 def made_with(
     make: Callable[..., Any], servers: Term, max_append_entries: Term, max_append_bytes: Term, **others: Term
 ) -> Any:
-    """Call a constructor as a server does, with three positional arguments, whose names a subclass may change."""
+    """Call a constructor in the way that a server calls it.
+
+    The first three arguments are passed by position, because a subclass may rename these parameters.
+    """
     return make(servers, max_append_entries, max_append_bytes, **others)
 
 
@@ -137,14 +140,14 @@ def any_disk() -> RecordValue:
 
 
 def with_leadership(state: RecordValue, leads: bool) -> RecordValue:
-    """Assume that a server is a leader exactly if `leads`, and return its state without the excluded roles."""
+    """Assume that the server is a leader if and only if `leads`. Return `state` with only the remaining roles."""
     path.assume(has_role(state, core.Role.LEADER) == leads)
     roles = [case for case in cases(state.role) if (case.value is core.Role.LEADER) == leads]
     return state.but(role=Union(roles) if len(roles) > 1 else roles[0].value)
 
 
 def mention_change(spec: SpecState, index: Term) -> None:
-    """Point the solver to the entry with the last configuration change at or before `index` (see `mention`)."""
+    """Make the solver instantiate lemmas for the last configuration entry at or before `index` (see `mention`)."""
     mention(spec.log(spec.n, spec.changed_at(spec.log(spec.n, index))))
 
 

@@ -92,7 +92,10 @@ class SymbolicStep:
         return rules
 
     def checked(self, what: str, result: Value, cls: type) -> Value:
-        """Require that a result and all its components have the types that `cls` declares; drop its custom fields."""
+        """Require that `result` and all its components have the types that `cls` declares.
+
+        Return the result without its custom fields.
+        """
         path.place = SourceLine()
         return with_type(what, self.own_fields.removed(result), cls)
 
@@ -129,7 +132,10 @@ def any_number(result: Value, *_: Value) -> Value:
 
 
 def any_batch_size(result: Value, entries: Value, *_: Value) -> Value:
-    """Replace a result by an arbitrary count from 1 to `len(entries)` (0 if empty), if it is provably such a count."""
+    """Replace a batch size by an arbitrary number from 1 to `len(entries)`, or by 0 if there are no entries.
+
+    `result` is returned unchanged unless it is provably in that range.
+    """
     size = length(entries)
     if not (is_number(result) and path.proves(any_of(result == size, all_of(result >= 1, result <= size)))):
         return result
@@ -148,7 +154,10 @@ def for_examples(summary: Term, result: Term) -> Term:
 
 
 def simple_members(members: Value, *_: Value) -> Value:
-    """Replace a configuration by the specification's simpler term for the one before the step, if provably equal."""
+    """Simplify `members` if it provably equals the configuration before the step.
+
+    In that case, return the specification's term for that configuration, which is easier for the solver.
+    """
     before = configuration(SpecState().members)
     is_before = all_of(has_type(members, core.Configuration), equal(members, before))
     return before if path.proves(is_before, Effort.QUICK) else members
@@ -195,10 +204,13 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
 
 def require_natural_numbers(seen: SymbolicStep) -> None:
-    """Require that custom integer fields of sent messages are not negative, unless a custom option or field was before.
+    """Require that the custom integer fields of sent messages are not negative.
 
-    The proof assumes that received numbers are in range, because `Raft.step` refuses other messages before a handler
-    sees them. An overridden `step` could see such a message, so in that case every sent number must be in range.
+    The requirement is waived if a custom option or field already contained a negative number before the step.
+
+    The proof assumes that received numbers are in range, because `Raft.step` refuses a message with an out-of-range
+    number before a handler sees it. An overridden `step` could see such a message, so in that case every sent number
+    must be in range.
     """
     given = [*seen.own_fields.values.values(), *(option.value for option in seen.own_options.values())]
     for name, is_sent, value in seen.own_fields.sent_numbers:
@@ -248,7 +260,10 @@ def up_to(interpreter: Interpreter, state: RecordValue, last: Term) -> RecordVal
 
 
 def writing_last(seen: SymbolicStep, leads: bool) -> None:
-    """Require that, if `may_write_last` is true, a crash at any point of the postponed write matches LoseEntries."""
+    """Require that a write can be postponed safely whenever `may_write_last` returns true.
+
+    A crash at any point of the postponed write must correspond to the action LoseEntries.
+    """
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
     rules = seen.any_rules()
@@ -269,7 +284,10 @@ def writing_last(seen: SymbolicStep, leads: bool) -> None:
 
 
 def questions(seen: SymbolicStep, leads: bool) -> None:
-    """Require that the QUESTIONS never raise and return their declared types. Supported code has no side effects."""
+    """Require that each method in QUESTIONS returns its declared type and never raises an exception.
+
+    Side effects need no check, because the interpreter supports only code that has none.
+    """
     interpreter = interpreter_for(seen.variant)
     rules = seen.any_rules()
     state = seen.own_fields.added(any_state(SpecState(), leads))
@@ -306,7 +324,10 @@ def leading_or_not(state: RecordValue) -> RecordValue:
 
 
 def with_type(what: str, value: Value, cls: type) -> Value:
-    """Require that a value and all its components have the declared types; return it without ill-typed union cases."""
+    """Require that `value` and all its components have the declared types.
+
+    Return the value without the union cases that do not fit those types.
+    """
     path.place = SourceLine()
     goals = len(path.goals)
     path.require(f"{what} has the declared types", has_type(value, cls))
@@ -335,8 +356,8 @@ def require_related(spec: SpecState, state: RecordValue) -> None:
 def require_outputs_justified(spec: SpecState, after: RecordValue, outputs: Items) -> None:
     """Require that actions of the specification justify each sent message, confirmed read and answered read.
 
-    A step may have any number of these outputs, so each is justified on its own, in a state that allows for any actions
-    that the other outputs have taken (see `SpecState.after_outputs`).
+    A step may have any number of these outputs, so each output is justified on its own. The proof for one output starts
+    from a state in which the actions for the other outputs may already have been taken (see `SpecState.after_outputs`).
     """
     for cls in MESSAGES:
         for output in each_item(sent(outputs, cls)):

@@ -63,7 +63,10 @@ def require_contract(call: SymbolicCall) -> None:
 
 
 def require_reason_to_refuse(call: SymbolicCall) -> None:
-    """Require a reason for refusing entries, as explorations do. The specification sees a refusal as a lost message."""
+    """Require that a server refuses entries only if their leader's term is stale or they do not fit its log.
+
+    Explorations check the same condition. The specification does not, because it treats a refusal as a lost message.
+    """
     spec = SpecState()
     request = call.input
     prev = request.prev_log_index
@@ -140,7 +143,7 @@ def require_leader_stays(call: SymbolicCall) -> None:
 
 
 def pre_votes(call: SymbolicCall) -> Set:
-    """Return the set of the server itself and all servers that have granted it a pre-vote, in this input or earlier."""
+    """Return the servers that have granted this server a pre-vote, in this step or earlier, plus the server itself."""
     before = call.before
     is_granted = equal(call.input, record(core.PreVoteResponse, before.current_term, True))
     still_asks = all_of(has_role(before, Role.PRE_CANDIDATE), any_of(is_granted, call.keeps("current_term")))
@@ -152,7 +155,10 @@ def pre_votes(call: SymbolicCall) -> Set:
 
 
 def require_requested_entry(call: SymbolicCall) -> None:
-    """Require that new entries and forwarded requests match the client's request, which the specification omits."""
+    """Require that new entries and forwarded requests match the client's request.
+
+    The specification cannot check this, because it does not model what a client requests.
+    """
     request = call.input
     appended = call.appended
     if request.cls not in (core.ClientRequest, core.ForwardedRequest):

@@ -33,7 +33,9 @@ NEW_CONFIGURATION = z3.Const("new_configuration", CONFIGURATION)
 
 
 class StepExplanation:
-    """Applies to `spec` the actions that explain a step, except those that send entries or confirm and answer reads.
+    """Applies to `spec` the actions that explain a step.
+
+    The actions that send entries, confirm reads or answer reads are not included.
 
     Attributes:
         appended: The entry that the server has appended as a leader, or None.
@@ -190,7 +192,11 @@ def have_answered(spec: SpecState, x: Term) -> Set:
 
 
 def answer_read(spec: SpecState, x: Term) -> None:
-    """Take the action AnswerRead for `x`, with an applied read index that is confirmed or can be confirmed now."""
+    """Take the action AnswerRead for the read `x`.
+
+    This requires a read index that the server has applied. The index must be confirmed already, or the server must be
+    able to confirm it now.
+    """
     may_confirm = path.settled(spec.leader(spec.n))
     if may_confirm is not False:
         may_confirm = all_of(may_confirm, spec.is_commit_quorum(have_answered(spec, x), spec.members))

@@ -289,7 +289,7 @@ HYPOTHESES = {
 
 
 def in_term(formula: Expression) -> Expression:
-    """Remove the term `t` from a formula's quantified variables, so that the caller can bind `t` to one term."""
+    """Remove `t` from a formula's quantified variables, so that the caller can set `t` to a specific Raft term."""
     assert isinstance(formula, ForAll)
     others = [variable for variable in formula.variables if variable is not t]
     return for_all(others, formula.body) if others else formula.body

@@ -151,7 +151,10 @@ def core_part(value: Value) -> Value:
 
 
 def number_limits(field: Value, greatest: int = MAX_INT64) -> tuple[Term, Term]:
-    """Return two formulas: an integer field is at least 0, and at most `greatest` (as in `check_input` by default)."""
+    """Return two formulas, which say that an integer field is at least 0 and that it is at most `greatest`.
+
+    The default for `greatest` is the limit that `check_input` enforces.
+    """
     numbers = [case for case in cases(field) if kind(case.value) is int]
     low = all_of(*(implies(condition, number >= 0) for condition, number in numbers))
     return low, all_of(*(implies(condition, number <= greatest) for condition, number in numbers))

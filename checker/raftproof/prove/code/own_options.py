@@ -134,7 +134,10 @@ def type_of_option(function: FunctionType, parameter: Parameter) -> Any:
 
 
 def require_only_forwarded(constructor: ast.FunctionDef, standard: Collection[str]) -> None:
-    """Raise UnsupportedError if a constructor may read a custom option from *args or **kwargs, where it has no type."""
+    """Raise UnsupportedError if a constructor may read a custom option from *args or **kwargs.
+
+    Such an option has no declared type, so the proof cannot create an arbitrary value for it.
+    """
     starred = {each.arg for each in (constructor.args.vararg, constructor.args.kwarg) if each}
     harmless: list[ast.AST] = []
     for node in ast.walk(constructor):

@@ -70,7 +70,10 @@ def sizes_text(quorums: FlexibleQuorums) -> str:
 
 
 def election_formula(variant: type[Raft]) -> Term | None:
-    """Return the method `quorum` as a formula, or None if it depends on an option or never exceeds a majority."""
+    """Return the result of the method `quorum` as a formula in the number of voters.
+
+    Return None if the quorum size depends on an option, or if it is never larger than a majority.
+    """
     formulas = []
 
     def interpret() -> None:

@@ -172,7 +172,10 @@ def leader_conditions(spec: SpecState, state: RecordValue) -> Conditions:
 
 
 def is_confirmed(spec: SpecState, server: Term, read: RecordValue) -> Term:
-    """Return whether a leader has confirmed the index of a ConfirmedRead or a ReadIndexResponse for a server."""
+    """Return whether a leader has confirmed the read index in `read`, for a read that began at `server`.
+
+    `read` is a ConfirmedRead or a ReadIndexResponse.
+    """
     return spec.confirmed(READ_OF(server, read.request_id), read.read_index)
 
 

@@ -140,7 +140,10 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
 
 
 def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
-    """Return the custom fields on which a violated goal depends, or else the chosen classes that may matter."""
+    """Return the names of the custom fields on which the violated goal depends.
+
+    If there are none, name the state and message classes that this path chose and that may have caused the violation.
+    """
     fields = seen.own_fields.influencing(goal.formula for goal in goals if goal is broken or goal.kind == "exception")
     lacks_field = replay.error_type in (AttributeError, TypeError)
     classes = [cls for cls in seen.own_fields.choices if lacks_field or core_class(cls) is not cls]
@@ -148,7 +151,11 @@ def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: Step
 
 
 def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: StepReplay) -> Refutation | None:
-    """Return a refutation if the replay raises, fails a run-time check, or gives the result that violates the goal."""
+    """Return a refutation if the replay on CPython confirms a violation, and otherwise None.
+
+    The replay does so if it raises an exception, fails a run-time check, or returns the result that was predicted to
+    violate `goal`.
+    """
     if replay.error:
         return Refutation(f"the step raises nothing, but here it raises {replay.error}", replay.place, replay)
     error = error_in_driver(replay)
@@ -162,7 +169,10 @@ def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: Step
 
 
 def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
-    """Return whether an example is spurious: the goal is provable for it, so it violates a fact the search omitted."""
+    """Return whether an example is spurious, which is the case if `goal` can be proved for the example's values.
+
+    Such an example contradicts one of the facts that the search for examples left out.
+    """
     pairs = [
         (seen.before, replay.before),
         (seen.given, replay.given),

@@ -237,7 +237,10 @@ CHANGED_BY_OUTPUTS = [assignment.function for name in OUTPUT_ACTIONS for assignm
 
 
 class SpecState:
-    """A specification state of all servers and the network, in which server `n` acts. Its functions are attributes."""
+    """A state of the specification, covering all servers and the network. `n` is the server that takes actions.
+
+    Each state function is available as an attribute, as in `spec.current_term(n)`.
+    """
 
     def __init__(self, functions: State = ANY_STATE, n: Term = SERVER) -> None:
         self.functions = functions
@@ -263,7 +266,7 @@ class SpecState:
         return self.value(raft.configuration(raft.n))
 
     def take(self, name: str, when: Term = True, **parameters: Any) -> None:
-        """Update this state by the action `name` of server `n` where `when` is true, and require the action's guards.
+        """Let server `n` take the action `name` if `when` holds: require the action's guards, and update this state.
 
         A parameter may be given as a function without arguments, which is called only if the action may be taken.
         """

@@ -174,7 +174,10 @@ def dropped_while(test: Callback, items: Value, /) -> Items:
 def bisected(
     is_right: bool, items: Value, wanted: Value, /, lo: Value = 0, hi: Value = None, *, key: Callback | None = None
 ) -> Term:
-    """Return a position whose neighbours lie on either side of `wanted`. For sorted items, that position is unique."""
+    """Model a binary search: return a position where `wanted` fits between the previous item and the next one.
+
+    If the items are sorted, there is only one such position.
+    """
     whole = by_position(as_sequence(items))
     low = integer(lo)
     size = checked_length(Items([whole], items.cls))

@@ -148,7 +148,7 @@ class Interpreter:
     def initialize(
         self, instance: RecordValue, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
     ) -> RecordValue:
-        """Run the first `__init__` that `classes` define on `instance`, and return the initialized instance."""
+        """Initialize `instance` with the first `__init__` found in `classes`, and return the initialized instance."""
         require_plain(instance.cls)
         function = class_member(classes, "__init__")
         does_nothing = function is object.__init__ and not arguments and not keywords
@@ -204,7 +204,10 @@ class Interpreter:
 
 
 class Constructor(Frame):
-    """Executes `__init__`, which may use `self` only to assign and read attributes, so that the object has no alias."""
+    """Executes an `__init__` method.
+
+    The method may use `self` only to assign and read attributes. This ensures that the new object has no alias.
+    """
 
     caller: Interpreter
 

@@ -100,7 +100,10 @@ class ExampleSearch:
         return z3.ForAll([name], with_members(*(IS_MEMBER(name, each) for each in self.members)) == name)
 
     def _expanded(self, formula: Any) -> Any:
-        """Expand a goal's quantifiers over the domains, so that it cannot fail at a value that no fact constrains."""
+        """Replace each quantifier in a goal by its instances for the values in the domains.
+
+        Otherwise the solver could falsify the goal with a value outside the domains, which no fact constrains.
+        """
         if z3.is_quantifier(formula):
             return as_z3(all_of(*self._instances(formula)))
         if z3.is_and(formula) or z3.is_or(formula) or z3.is_not(formula) or z3.is_implies(formula):

@@ -140,7 +140,10 @@ class ExpressionEvaluator:
             raise UnsupportedError(f"an assignment to a variable that a lambda or a generator reads ({name})")
 
     def condition(self, test: ast.expr, variables: Variables) -> tuple[Term, Variables]:
-        """Return the truth of a condition, and the variables after any `:=` at the start of one of its operands."""
+        """Evaluate a condition, and return its truth value and the updated variables.
+
+        The variables change if the condition, or one of its `and` or `or` operands, begins with a `:=` assignment.
+        """
         if not (isinstance(test, ast.BoolOp) and inside(test, ast.NamedExpr)):
             variables = self._after_walrus(test, variables)
             return self.test(test, variables), variables
@@ -165,9 +168,10 @@ class ExpressionEvaluator:
         return variables
 
     def _inner_condition(self, test: ast.expr, variables: Variables) -> tuple[Term, Variables]:
-        """Evaluate a condition inside an expression, and return its truth and the variables after any `:=`.
+        """Evaluate a condition inside an expression, and return its truth value and the updated variables.
 
-        The interpreter discards these variables after the expression, so their names must be bound nowhere else.
+        The interpreter discards any `:=` assignments after the expression. A name that is assigned in this way must
+        therefore not be bound anywhere else in the function.
         """
         for each in inside(test, ast.NamedExpr):
             if bindings(definition_of(self.function)).count(each.target.id) > 1:

@@ -68,7 +68,7 @@ def uses(node: ast.AST, name: str) -> list[ast.Name]:
 
 
 def measured_names(conditions: Iterable[ast.If]) -> list[ast.Name]:
-    """Return the uses of variables in `if` conditions that test only the variable's truth or its length."""
+    """Return the places in `if` conditions where a variable is used only for its truth value or its length."""
     tested = [each.test for each in conditions]
     for each in tested:  # grows meanwhile
         match each:
@@ -83,7 +83,10 @@ def measured_names(conditions: Iterable[ast.If]) -> list[ast.Name]:
 
 @cache
 def size_reads(loop: ast.For) -> list[ast.Name]:
-    """Return the places where a loop tests the size of a list that it appends to. Each runs at most once per round."""
+    """Return the places where a loop tests the size of a list that it appends to.
+
+    Tests inside nested loops are excluded, so each returned test runs at most once per round.
+    """
     repeated = [
         each for inner in inside(loop, ast.For, ast.While) if inner is not loop for each in inside(inner, ast.If)
     ]
@@ -93,7 +96,10 @@ def size_reads(loop: ast.For) -> list[ast.Name]:
 
 
 def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
-    """Return a part that gives each of the `size_reads`, in each round, a list of arbitrary length to measure."""
+    """Return placeholder lists for the `size_reads` of the variables in `collected`.
+
+    In every round, each size test gets its own list of arbitrary length, which it measures instead of the real list.
+    """
 
     def lists(_: Term) -> RecordValue:
         reads = [use for use in size_reads(loop) if use.id in collected]
@@ -117,8 +123,8 @@ def accumulators(loop: ast.For) -> list[str]:
 def is_unshared(function: Function, name: str) -> bool:
     """Return whether the list or set in the variable `name` has no alias while the function mutates it.
 
-    The function must create the object itself. Until the last mutation, it may otherwise only test the object's size or
-    use the object in a `return` statement.
+    The function must create the object itself. Until the last mutation, the function may only mutate the object, test
+    its size, or use it in a `return` statement.
     """
     changes = [each for each in inside(function, ast.stmt) if changed_variable(each) in uses(function, name)]
     loops = [loop for loop in inside(function, ast.For, ast.While) if set(changes) & set(inside(loop, ast.stmt))]
@@ -176,7 +182,10 @@ def accumulated(start: Value, rounds: ItemRange) -> Value:
 
 
 def without_needless_filter(part: ItemRange) -> ItemRange:
-    """Drop a part's filter if it provably keeps all items, unless `low` may exceed `high` (see `ItemRange`)."""
+    """Return `part` without its filter if the filter provably keeps all items.
+
+    The filter is removed only if `low <= high` is also known, which `ItemRange` does not always guarantee.
+    """
     if part.low is None:
         return part
     whole = replace(part, keep=True)
@@ -222,7 +231,10 @@ class RunningNumber:
         return substitute(self._value, self._x, x)
 
     def after_rounds(self, rounds: ItemRange, stop: Choice) -> Term:
-        """Return the value before the round `stop`, or else after the last round. `rounds` holds their results."""
+        """Return the number's value after the loop. `rounds` contains the value that each round computes.
+
+        If the loop ends early in the round `stop`, the result is the value at the start of that round.
+        """
         if kind(rounds.item) is not int:
             raise UnsupportedError("a loop that changes the type of a variable")
         follows = for_all(lambda x: implies(rounds.has(x), self.before_round(x + self._step) == rounds.at(x)))
@@ -231,7 +243,7 @@ class RunningNumber:
 
 
 def assigned_value(name: str, value: Value) -> Value:
-    """Return a variable's value for a read. The read is unsupported wherever the variable may be UNASSIGNED."""
+    """Return `value` as the result of reading the variable `name`. Reading an UNASSIGNED variable is unsupported."""
 
     def checked(each: Value) -> Value:
         if each is UNASSIGNED:
@@ -253,7 +265,7 @@ def assigned_names(loop: ast.For) -> frozenset[str]:
 
 @cache
 def names_read_outside(function: Function, loop: ast.For) -> frozenset[str]:
-    """Return the variables that a function reads outside a loop's body, whose values must thus survive the loop."""
+    """Return the variables that a function reads outside the body of `loop`. Their values must survive the loop."""
     within = {name for statement in loop.body for name in inside(statement, ast.Name)}
     own = {name for each in inside(function, ast.GeneratorExp, ast.ListComp, ast.SetComp) for name in own_names(each)}
     names = [each for each in inside(function, ast.Name) if each not in within and each not in own]

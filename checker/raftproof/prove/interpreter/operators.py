@@ -108,7 +108,10 @@ def equal_items(a: Items, b: Items) -> Term:
 
 
 def equals_sorted(items: Items, result: Items) -> Term:
-    """Return `items == result` for a result of `sorted`. For `x == sorted(x)`, it suffices to compare neighbours."""
+    """Return `items == result`, where `result` was returned by `sorted`.
+
+    In the special case `x == sorted(x)`, the formula only compares each item with the next one.
+    """
     whole = by_position(items)
     unsorted = Items([replace(result.parts[0], order=ASCENDING)])
     if not (unsorted.is_dense and path.knows(equal_items(Items([whole]), unsorted))):
@@ -163,7 +166,10 @@ def contains(container: Value, item: Value) -> Term:
 
 
 def integer(value: Value) -> Term:
-    """Return a value that must be an int. A bool is unsupported, because a set or `max` would return it as a bool."""
+    """Return `value` as an integer term.
+
+    A bool is unsupported, because a set or `max` would return it as a bool instead of converting it to an int.
+    """
     if isinstance(value, Union):
         return split(value, integer)
     if kind(value) is bool:

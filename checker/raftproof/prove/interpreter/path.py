@@ -58,7 +58,11 @@ MAX_STATEMENTS = 50_000
 
 
 class Effort(enum.IntEnum):
-    """How hard the solver tries: up to QUESTION_RLIMIT, up to GOAL_RLIMIT, or up to GOAL_RLIMIT and then ATTEMPTS."""
+    """How hard the solver tries to prove a claim.
+
+    QUESTION is one query within QUESTION_RLIMIT, and QUICK is one query within GOAL_RLIMIT. THOROUGH starts like QUICK,
+    and then retries with the options in ATTEMPTS.
+    """
 
     QUESTION = enum.auto()
     QUICK = enum.auto()
@@ -105,7 +109,10 @@ class UnsupportedError(Exception):
 
 
 class TooComplexError(Exception):
-    """The code has too many paths, statements or nested calls. Unlike an unsupported branch, this ends the search."""
+    """The code has too many paths, statements or nested calls.
+
+    This error ends the whole exploration, whereas an unsupported construct ends only the branch that contains it.
+    """
 
     def __init__(self, limit: str) -> None:
         super().__init__(limit)
@@ -214,9 +221,10 @@ class Path:
         return bool(side)
 
     def attempt(self, guard: Term, compute: Callable[[], Any]) -> list[Any]:
-        """Return `[compute()]`, evaluated under a guard, or `[]` if the code raises or is unsupported there.
+        """Call `compute` under a guard, and return its result in a list of one item.
 
-        In the second case, either the guard is proved impossible or an open goal is recorded.
+        If the interpreted code raises an exception or is unsupported, return an empty list. In that case, either the
+        solver has proved that the guard cannot be true, or an open goal has been recorded.
         """
         place = self.place
         goal_count = len(self.goals)
@@ -320,7 +328,8 @@ class Path:
     def properties(self) -> Iterator[None]:
         """Report the conditions that fail within this block as goals of the kind "property".
 
-        If a goal is already open, they remain conditions, because they may fail only as a result of that goal.
+        If a goal was already open before the block, the new goals keep the kind "condition", because they may be only a
+        consequence of that earlier failure.
         """
         is_first = not self.goals
         yield
@@ -364,7 +373,10 @@ class Path:
         return made
 
     def set_aside(self, *stems: str) -> None:
-        """For speed, first try later goals without the definitions of the existing symbols with these name stems."""
+        """Leave some definitions out of the first attempt at each later goal, to make that attempt faster.
+
+        This applies to the symbols that already exist and whose names have one of the given stems.
+        """
         self._solver = self.solver()
         self._asserted: list[Term] = []
         self._asserted_facts = 0
@@ -416,7 +428,10 @@ class Path:
         return bool(answer_of(solver, assertions=(*already_asserted, *formulas)) == z3.unsat)
 
     def _laws_for(self, formulas: Iterable[Term], given: set[str]) -> list[Term]:
-        """Return the axioms of all symbols that the formulas depend on, except those in `given`, and extend `given`."""
+        """Return the axioms of the symbols that the formulas depend on.
+
+        Symbols that are already in `given` are skipped. The remaining symbols are added to `given`.
+        """
         laws: list[Term] = []
         pending = list(formulas)
         for formula in pending:  # grows meanwhile
@@ -463,11 +478,11 @@ class Choice(NamedTuple):
 def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False, likely: Sequence[Term] = ()) -> Choice:
     """Choose an integer `x` that satisfies `condition` and maximizes `key`; return whether one exists, and its value.
 
-    If a key is given, only finitely many x may satisfy the condition, so that a maximum exists. This function models
-    any, all, in, min, max, next, == on tuples, and loops that search.
+    This function models `any`, `all`, `in`, `min`, `max`, `next`, `==` on tuples, and loops that search. If a key is
+    given, the condition must be true for only finitely many x, so that a maximum exists.
 
-    Equal conditions give the same choice, unless `is_new` makes the choice independent of all others, including those
-    in other iterations of a loop. `likely` lists values of x that the solver should try.
+    Calls with the same condition and key make the same choice. With `is_new`, the choice is instead independent of all
+    other choices, even those in other iterations of a loop. `likely` lists values of x that the solver should try.
     """
     if simplified(condition) is False:
         return Choice(False, 0)

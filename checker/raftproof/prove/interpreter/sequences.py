@@ -96,7 +96,7 @@ def greater(a: Term, b: Term) -> Term:
 
 
 def choose_in(part: ItemRange, direction: Term = 0) -> Choice:
-    """Choose the x of some item of a part. With `direction` x or -x, choose the greatest or the least such x.
+    """Choose an item of a part, and return its x. Pass x as `direction` for the greatest x, or -x for the least.
 
     A loop over `range(n)` may read another sequence at x + d. The solver cannot instantiate an axiom about f(x + d), so
     in that case this function chooses the value of x + d, and subtracts d afterwards.
@@ -143,7 +143,7 @@ def backwards(parts: list[ItemRange]) -> list[ItemRange]:
 
 
 def before(part: ItemRange, stop: Choice) -> ItemRange:
-    """Return the items before the position `stop`; all items if it is not found."""
+    """Return the items that come before the chosen item `stop`, or all items if `stop` was not found."""
     if stop.is_found is False:
         return part
     if part.order == UNORDERED:
@@ -179,7 +179,11 @@ def name_of(members: Set) -> Term:
 
 
 def cardinality(members: Set) -> Term:
-    """Return the size of a set. Proofs know only that it is natural, is 0 just for the empty set, and obeys AXIOM."""
+    """Return the size of a set.
+
+    Proofs know only three facts about the size: it is not negative, it is 0 exactly when the set is empty, and a larger
+    set has a member that a smaller set lacks (AXIOM).
+    """
 
     def meaning(size: Term) -> SymbolDefinition:
         name = name_of(members)
@@ -215,7 +219,10 @@ def length(value: Value) -> Term:
 
 
 def total(part: ItemRange) -> Term:
-    """Return the sum of a part's items. Proofs treat the sum as arbitrary, unless the items are bools or a constant."""
+    """Return the sum of a part's items.
+
+    Proofs treat the sum of a range as an arbitrary number, unless its items are bools or all equal one constant.
+    """
     if not isinstance(part.item, Union) and kind(part.item) is bool:
         return count_true(part)
     item = number(part.item)
@@ -235,7 +242,10 @@ def total(part: ItemRange) -> Term:
 
 
 def count_true(part: ItemRange) -> Term:
-    """Return the number of true items. For an unfiltered range, proofs also know whether all items are true."""
+    """Return the number of true items.
+
+    If the part has no filter, proofs also know that this number equals the length exactly when all items are true.
+    """
     counted = count(replace(part, keep=all_of(part.keep, part.item)))
     if not part.is_full_range:
         return counted
@@ -252,7 +262,10 @@ def count_true(part: ItemRange) -> Term:
 
 
 def ordered_name(part: ItemRange) -> Term:
-    """Return a Z3 term for the set of all x of a part, with the axioms of MEMBERS_BELOW and MEMBER_AT for that set."""
+    """Return a Z3 term for the set of those x for which a part has an item.
+
+    The term comes with axioms that define MEMBERS_BELOW and MEMBER_AT for that set.
+    """
     if part.order == UNORDERED:
         raise UnsupportedError("a result that depends on the order of a set")
     members = set_of(part.has)
@@ -283,7 +296,10 @@ def position_count(part: ItemRange) -> Term:
 
 
 def in_order(part: ItemRange, position: Term) -> Term:
-    """Convert a position in a part to the position of the same item in ascending order of x, or the reverse."""
+    """Convert an item's position in a part to the position that it would have if the part were ascending.
+
+    The conversion is its own inverse, so this function also converts in the other direction.
+    """
     return position_count(part) - 1 - position if part.order == DESCENDING else position
 
 

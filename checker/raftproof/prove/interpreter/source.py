@@ -147,7 +147,10 @@ def binds(nodes: Iterable[ast.AST], name: str) -> bool:
 
 
 def global_value(names: Mapping[str, Any], name: str) -> Any:
-    """Return a module's global variable. Raises UnsupportedError if it is undefined or declared `global` anywhere."""
+    """Return the value of a module's global variable.
+
+    Raises UnsupportedError if the variable is undefined, or if a `global` statement in the module could let it change.
+    """
     file = names.get("__file__") or ""
     if file.endswith(".py") and any(name in each.names for each in inside(source_file(file).tree, ast.Global)):
         raise UnsupportedError(f"a global variable that changes ({name})")

@@ -166,7 +166,10 @@ class Frame(ExpressionEvaluator):
     # Assignments
 
     def stored(self, node: ast.expr, variables: Variables) -> Value:
-        """Return an expression's value for later use. If the value `is_lazy`, forbid assigning the names it reads."""
+        """Evaluate an expression whose value will be stored for later use.
+
+        A lazy value, such as a generator, reads its variables later, so those variables must not be assigned again.
+        """
         value = self.value(node, variables)
         if captured_names(node) and is_lazy(value):
             self.pinned |= captured_names(node)
@@ -343,5 +346,8 @@ def never(_: Variables) -> Value:
 
 
 def is_used_up_at_once(argument: ast.expr, extended: str) -> bool:
-    """Return whether an argument is a generator expression that does not mention the variable that it extends."""
+    """Return whether the argument of `extend` or `update` is a generator expression that can be evaluated first.
+
+    That is the case if the generator does not mention `extended`, the name of the list or set that is being changed.
+    """
     return isinstance(argument, ast.GeneratorExp) and all(each.id != extended for each in inside(argument, ast.Name))

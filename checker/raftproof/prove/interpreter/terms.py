@@ -97,7 +97,10 @@ a repeated execution must build the same terms."""
 
 
 def shift_of(variable: Term, formula: Term) -> Term:
-    """Return d if the first uninterpreted function applied to `variable` in a formula gets `variable + d`, else 0."""
+    """Return the offset d of the first term f(variable + d) in a formula, where f is an uninterpreted function.
+
+    Return 0 if the formula contains no such term.
+    """
     waiting = [simplified(formula)]
     seen = set()
     for term in waiting:  # grows meanwhile

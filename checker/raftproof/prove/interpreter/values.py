@@ -62,7 +62,10 @@ class Union:
 
 @dataclass(eq=False)
 class Bytes:
-    """A byte string, represented by its length and one number for its content. If the size is 0, content is ignored."""
+    """A byte string, represented by its length and by one number that stands for its content.
+
+    The number is ignored if the string is empty.
+    """
 
     size: Term
     content: Term
@@ -124,7 +127,10 @@ class ItemRange:
         return all_of(is_in_range, substitute(self.keep, self.x, x))
 
     def only_if(self, condition: Term) -> "ItemRange":
-        """Return this part, emptied where `condition` is false. Passing the part's guard restores low <= high."""
+        """Return a part that has the same items if `condition` is true, and is empty otherwise.
+
+        If `condition` is the guard under which this part was created, the result satisfies low <= high everywhere.
+        """
         if self.low is not None:
             return replace(self, high=if_else(condition, self.high, self.low))
         return replace(self, keep=all_of(condition, self.keep))
@@ -255,7 +261,10 @@ def distance(start: Term, end: Term) -> Term:
 
 
 def as_range(value: Value) -> ItemRange:
-    """Return the items of a sequence that `is_dense` as one ascending part without a filter."""
+    """Return the items of a sequence as one ascending part without a filter.
+
+    Raises UnsupportedError unless the position of each item can be computed (`Items.is_dense`).
+    """
     parts = parts_of(value)
     if not Items(parts).is_dense:
         raise UnsupportedError("a position in a filtered sequence or in a set")
@@ -349,7 +358,10 @@ def alternatives(options: Iterable[tuple[Term, Callable[[], Value]]]) -> Value:
 
 
 def branch(condition: Term, then: Callable[[], Value], otherwise: Callable[[], Value], forks: bool = False) -> Value:
-    """Return `then() if condition else otherwise()`. `forks` prefers a fork to a merge, which only affects speed."""
+    """Return `then() if condition else otherwise()`.
+
+    With `forks`, the path is forked where possible, instead of merging the two values. This affects only speed.
+    """
     simple = simplified(condition)
     if isinstance(simple, bool):
         return then() if simple else otherwise()

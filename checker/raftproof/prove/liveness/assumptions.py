@@ -32,7 +32,10 @@ from raftproof.prove.liveness.views import Append, Forwarded, Number, Restart, i
 
 @dataclass(frozen=True)
 class Assumption:
-    """An assumption in words, with the formulas that define it. Decorate each formula with its assumption."""
+    """An assumption in words, together with the formulas that define it.
+
+    To add a formula, use the assumption as a decorator of the function that returns the formula.
+    """
 
     name: str
     text: str
@@ -130,7 +133,10 @@ def first_step_at(t: Number, k: Step) -> Term:
 
 
 def is_late(k: Step) -> Term:
-    """Return whether step k is so late that messages sent before stabilization, and their responses, have arrived."""
+    """Return whether step k is *late*, which means at least two message delays after stabilization.
+
+    By then, the messages that were sent before stabilization have arrived, and so have the responses to them.
+    """
     return all_of(k >= STABILIZATION, time(k) >= time(STABILIZATION) + 2 * DELAY)
 
 
@@ -204,7 +210,9 @@ def snapshot_arrival(k: Step, p: Server) -> Term:
 
 @PARTIAL_SYNCHRONY
 def snapshots_are_sent_until_they_arrive(k: Step, p: Server) -> Term:
-    """After stabilization, if a live server is still sending a snapshot to another, the other later gets a snapshot."""
+    """After stabilization, if a live server reports that it is still sending a snapshot to a live peer, then that peer
+    later receives a snapshot from it.
+    """
     y = snapshot_arrival(k, p)
     is_on_its_way = all_of(y > k, actor(y) == p, gets(y, core.InstallSnapshot), step(y).sender == actor(k))
     is_sending = all_of(gets(k, core.HeartbeatTimeout), step(k).input.is_sending_snapshot(p))
@@ -258,8 +266,9 @@ def leaders_are_heard(j: Step, k: Step) -> Term:
 
 @TIMERS
 def leaders_wait_for_answers(j: Step, k: Step, p: Server) -> Term:
-    """After stabilization, a live leader gets CheckQuorum only if the servers that have answered it within
-    ELECTION_TIMEOUT are not a quorum. A new leader counts every server as having answered for that long."""
+    """After stabilization, a live leader gets the input CheckQuorum only if no quorum has answered it within the last
+    ELECTION_TIMEOUT. During its first ELECTION_TIMEOUT, a new leader counts every server as having answered.
+    """
     is_answer = all_of(gets(j, core.AppendEntriesResponse), step(j).sender == p)
     has_answered = implies(
         all_of(is_within_timeout(j, k), any_of(is_answer, negation(step(j).before.leads))), step(k).has_answered(p)
@@ -271,7 +280,10 @@ def leaders_wait_for_answers(j: Step, k: Step, p: Server) -> Term:
 
 
 def quorum_check(k: State, p: Server) -> Term:
-    """Return a step, k or later, in which server p checks its quorum and counts only live servers, if p then leads."""
+    """Return a step, k or later, in which server p checks whether a quorum still answers it.
+
+    By that step, p counts only live servers as answering. If p is not a leader at that step, there is no check.
+    """
     return unknown("quorum_check", k, p)
 
 
@@ -298,8 +310,8 @@ def no_more_requests(k: Step) -> Term:
 
 @FINITELY_MANY_CHANGES
 def no_later_changes(k: State, p: Server) -> Term:
-    """After stabilization, no live server has a configuration beyond index LAST_CHANGE, except for an uncommitted entry
-    that ends joint consensus.
+    """After stabilization, no live server has a configuration entry beyond index LAST_CHANGE. The only exception is an
+    uncommitted entry that ends joint consensus.
 
     Such an entry may be lost and appended again any number of times.
     """
@@ -323,7 +335,7 @@ def lasting_leader(k: State, p: Server) -> Term:
 
 @Witness
 def lasting_lead(k: Step) -> Term:
-    """Return whether step k is late, and a live server that leads at step k keeps leading its term forever."""
+    """Return whether step k is late (see `is_late`), and a live server leads the same term forever from step k on."""
     return all_of(is_late(k), lasting_leader.exists(k))
 
 
@@ -375,7 +387,10 @@ def no_timer_expires(start: Start) -> Term:
 
 
 def lucky_start(k: State) -> Term:
-    """Return a step, k or later, at which the server that is then the candidate starts an undisturbed election."""
+    """Return a step, k or later, at which the candidate starts an undisturbed election.
+
+    The *candidate* is the server that `ClusterView.candidate` selects at that step, because its log lets it win.
+    """
     return unknown("lucky_start", k)
 
 
@@ -388,7 +403,11 @@ def times_out(start: Start, p: Server) -> Term:
 
 
 def is_lucky(start: Start) -> Term:
-    """Return whether the candidate starts an undisturbed election at `start`, and a second one unless it has won."""
+    """Return whether the candidate starts an undisturbed election at step `start`, and gets a second try if needed.
+
+    If the candidate does not win, the next election timeout must be its own, and must start another undisturbed
+    election.
+    """
     c = cluster(start).candidate
     is_lucky_again = all_of(next_timeout.exists(start), times_out(next_timeout(start), c))
     return all_of(times_out(start, c), any_of(server(end_of_election(start), c).leads, is_lucky_again))
@@ -396,8 +415,10 @@ def is_lucky(start: Start) -> Term:
 
 @RANDOMIZED_TIMEOUTS
 def candidates_are_lucky(k: State) -> Term:
-    """If no leader ever lasts and no election timer is needlessly reset, then the candidate gets undisturbed elections
-    again and again, provided that its own log lists it as a voter or as removed."""
+    """The candidate gets undisturbed elections again and again, unless some leader stays in office forever or an
+    election timer is needlessly reset. This applies only while the candidate's own log lists it as a voter or as
+    removed.
+    """
     start = lucky_start(k)
     c = cluster(start).candidate
     has_timer = any_of(server(start, c).is_voter(c), server(start, c).is_removed(c))
@@ -414,8 +435,9 @@ def has_left_learners(k: State, p: Server, q: Server) -> Term:
 
 @LEARNERS
 def learners_were_never_changed(j: State, k: State, p: Server, q: Server) -> Term:
-    """If no leader ever lasts, then no server has ever listed a live learner of the candidate as a voter, and no such
-    learner has ever seen its own removal.
+    """Unless some leader stays in office forever, the live learners in the candidate's configuration have never been
+    promoted or removed. That is, no server has ever listed such a learner as a voter, and the learner has never seen
+    its own removal.
 
     The candidate has all committed entries, so a promotion or removal of one of its learners would be an unfinished
     change. Only the election needs this assumption, so it applies only to the states for which `needs_luck` is true.

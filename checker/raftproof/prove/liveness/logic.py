@@ -1,11 +1,13 @@
 """Facts about an infinite run, and how they are proved.
 
-A fact is a Python function that returns a formula without quantifiers; it is true for all values of the parameters. A
-lemma is proved from earlier facts. Z3 instantiates those facts only for the steps, servers and numbers that the proof
-*names*, so each query is small and terminates. A wrong or missing name can only make a proof fail.
+A fact is a Python function that returns a formula without quantifiers. The formula is true for all values of the
+function's parameters. A lemma is proved from earlier facts. Z3 instantiates those facts only for the steps, servers and
+numbers that the proof *names*, so each query is small and terminates. If a proof names the wrong terms, it may fail,
+but it cannot prove anything false.
 
-There is no temporal logic: a formula speaks of step k. So the rules for invariants, rankings and deadlines are not
-trusted; each use of such a rule is proved by `induction`. Only `induction` and the two kinds of `Witness` are trusted.
+There is no temporal logic, because formulas refer to steps by number. The usual proof rules for invariants, rankings
+and deadlines therefore need not be trusted: each use of such a rule is proved by `induction`. Only `induction` and the
+two kinds of `Witness` are trusted.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -46,11 +48,11 @@ def for_all_named(variables: Sequence[tuple[str, Term]], formula: Term) -> Term:
 
 @dataclass(frozen=True)
 class Claim:
-    """The claim that the `given` premises imply the conclusion `then`, with a proof `by` other facts and laws.
+    """The claim that the premises in `given` imply the conclusion `then`. `by` lists the facts and laws that prove it.
 
-    If `induction` is a measure, the proof may assume the claim for all values whose measure is a smaller natural
-    number. Z3 instantiates the facts for the lemma's parameters, for the witnesses in the claim, and for the terms in
-    `steps`, `starts`, `servers` and `numbers`.
+    For a proof by induction, set `induction` to a measure. The proof may then assume the claim for all values whose
+    measure is a smaller natural number. Z3 instantiates the facts for the lemma's parameters, for the witnesses in the
+    claim, and for the terms in `steps`, `starts`, `servers` and `numbers`.
     """
 
     given: Sequence[Term]
@@ -164,11 +166,15 @@ WITNESSES: dict[str, "Witness"] = {}
 
 
 class Witness:
-    """A choice function: it returns a value of a condition's last parameter that satisfies the condition, if any does.
+    """A function that chooses a step or a live server that satisfies a condition, if there is one.
 
-    Use this class as a decorator of the condition. For a Step, the choice is the first such step, which exists because
-    every nonempty set of natural numbers has a least element. For a Server, the choice is such a live server with the
-    greatest `key`, which exists because there are finitely many live servers.
+    Use this class as a decorator of the condition. The witness chooses a value for the condition's last parameter, and
+    takes the other parameters as its arguments.
+
+    If the last parameter is a Step, the witness is the first step that satisfies the condition. There is a first one
+    because every nonempty set of natural numbers has a least element. If it is a Server, the witness has the greatest
+    `key` among the live servers that satisfy the condition. There is a greatest one because there are finitely many
+    live servers.
     """
 
     def __init__(self, condition: Callable[..., Term], key: Callable[..., Term] = lambda *_: 0) -> None:
@@ -191,7 +197,10 @@ class Witness:
         return self.holds(*arguments, self(*arguments))
 
     def is_before(self, *arguments: Term) -> Term:
-        """Return whether some step before the last argument satisfies the condition for the other arguments."""
+        """Return whether the condition is true at some step before step k, where k is the last argument.
+
+        The preceding arguments are passed to the condition.
+        """
         return all_of(self.exists(*arguments[:-1]), self(*arguments[:-1]) < arguments[-1])
 
     def definition(self, *arguments: Term) -> Term:
@@ -252,7 +261,7 @@ RUN = (others_stay, time_goes_on, messages_were_sent, inputs_are_known, servers_
 
 
 class ProvedFact(RunFact):
-    """A law, or a statement about reachable states, as a fact about the run. Other modules prove it."""
+    """A fact about the run that restates a law or a statement about reachable states. Other modules prove those."""
 
     def __init__(
         self,

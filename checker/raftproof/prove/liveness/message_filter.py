@@ -31,10 +31,11 @@ class InterpreterWithClock(Interpreter):
 
 
 def require_admission(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require that the filter admits every plausible message of class `cls`, at a leader if `leads` or a non-leader.
+    """Require that the filter admits every plausible message of class `cls`.
 
-    The filter may drop a response to a read that is already confirmed. For a ForwardedRequest, only the check of its
-    numbers is covered.
+    The receiver is a leader if `leads` is true, and a non-leader otherwise. As an exception, the filter may drop a
+    response to a read that is already confirmed. For a ForwardedRequest, the proof covers only the part of the filter
+    that checks the message's numbers.
     """
     interpreter, spec = InterpreterWithClock(), SpecState()
     state = any_state(spec, leads)

@@ -1,8 +1,9 @@
-"""The specification restricted to the steps that the core takes, and the liveness `views` defined on its states.
+"""Restricts the specification to the steps that the core takes, and defines the liveness `views` on its states.
 
-The specification allows more than the core does. RESTRICTED has only the actions that the core takes, a few more
-guards, and a narrower `may_follow`; `invariants.core_is_restricted` derives these from the laws. RESTRICTED also adds
-four invariants. `derivations` proves these invariants, and the formulas in `statements`.
+The specification allows more than the core does. RESTRICTED keeps only the actions that the core takes, adds a few
+guards, and narrows `may_follow`. `invariants.core_is_restricted` proves from the laws that the core obeys these
+restrictions. RESTRICTED also adds four invariants. The module `derivations` proves these invariants, as well as the
+formulas in `statements`.
 """
 
 from collections.abc import Callable, Mapping

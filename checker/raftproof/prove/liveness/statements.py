@@ -10,9 +10,10 @@ def is_leaving(cluster: ClusterView, server: ServerView) -> Term:
 
 
 def is_asked_learner(cluster: ClusterView) -> Term:
-    """Return whether the candidate is a learner that the asker, a live server that campaigns, will ask for a vote.
+    """Return whether the candidate is a learner that another server, the *asker*, will ask for a vote.
 
-    The asker's log contains the candidate's uncommitted promotion, and is less up-to-date than the candidate's log.
+    The asker is a live server that campaigns. It counts the candidate as a voter, because its log contains the
+    candidate's uncommitted promotion. The asker's log is less up-to-date than the candidate's log.
     """
     candidate, asker = cluster.server(cluster.candidate), cluster.server(cluster.asker)
     return all_of(
@@ -28,8 +29,10 @@ def is_asked_learner(cluster: ClusterView) -> Term:
 
 
 def candidate_exists(cluster: ClusterView, server: Number, _: Number) -> Term:
-    """If a quorum is live, then some live server campaigns, has a live quorum in its configuration, and has a log that
-    reaches every commit index and is at least as up-to-date as the log of each of its live voters."""
+    """If a quorum is live, then there is a live server, the candidate, that campaigns and has a live quorum in its
+    configuration. The candidate's log reaches the commit index of every server, and is at least as up-to-date as the
+    log of each live voter in that configuration.
+    """
     candidate = cluster.server(cluster.candidate)
     is_suitable = all_of(
         is_live(candidate.id),
@@ -88,7 +91,9 @@ def leader_has_committed_entries(cluster: ClusterView, server: Number, other: Nu
 
 
 def match_index_was_acknowledged(cluster: ClusterView, server: Number, other: Number) -> Term:
-    """Every other member has acknowledged, in the leader's term, the entries up to the leader's match_index for it."""
+    """If a leader's match_index for a peer is i, then that peer has acknowledged the entries up to index i in the
+    leader's term.
+    """
     leader = cluster.server(server)
     match = leader.match_index(other)
     is_acknowledged = match <= cluster.server(other).acknowledged(leader.term)

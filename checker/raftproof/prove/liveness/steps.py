@@ -108,7 +108,10 @@ class ReadSearch:
         self.positions: list[Term] = []
 
     def find(self, part: ItemRange, test: Callable[[RecordValue], Term], is_before: bool = False) -> Choice:
-        """Return an item that passes `test`, if any. With `is_before`, later searches try its position first."""
+        """Choose an item that passes `test`, if there is one.
+
+        Set `is_before` when searching the state before the step. Later searches then try the chosen position first.
+        """
         if part.is_single:
             return Choice(all_of(part.keep, test(part.item)), part.item)
         is_found, x = choose(part.x, all_of(part.has(part.x), test(part.item)), likely=self.positions)
@@ -221,8 +224,8 @@ def view_before(state: RecordValue) -> CodeServer:
 def view_after(state: RecordValue, before: CodeServer, members: Callable[[], RecordValue]) -> CodeServer:
     """Return the view of the state after a step.
 
-    Only an appended configuration changes `last_change` here, so that field is meaningless if the step replaced entries
-    with those of a leader.
+    `last_change` is updated only if the step appends a configuration. The field is therefore meaningless if the step
+    has replaced some of the server's entries with entries from a leader.
     """
     if state.log is before.state.log:
         view = CodeServer(state, lambda: before.members, before.reads)
@@ -276,7 +279,10 @@ def fields_of(message: RecordValue) -> dict[str, Term]:
 
 
 def one_of(sends: Iterable[Choice]) -> CodeMessage:
-    """Return the view of the last message in `sends` that was found. If none was found, its `exists` is false."""
+    """Return the view of the last message that the searches in `sends` have found.
+
+    If no search has found a message, the view's field `exists` is false.
+    """
     fields = NO_MESSAGE
     for is_found, send in sends:
         fields = {name: if_else(is_found, value, fields[name]) for name, value in fields_of(send.message).items()}
@@ -284,7 +290,10 @@ def one_of(sends: Iterable[Choice]) -> CodeMessage:
 
 
 class CodeStep(StepView):
-    """The view of an arbitrary step with an input of class `cls`, by a leader if `leads` and otherwise a non-leader."""
+    """The view of an arbitrary step whose input has the class `cls`.
+
+    The server that takes the step is a leader if `leads` is true, and a non-leader otherwise.
+    """
 
     before: CodeServer
     after: CodeServer
@@ -326,7 +335,10 @@ class CodeStep(StepView):
         self.has_answered = arbitrary(frozenset[int], "answered").has
 
     def _after_a_loss(self, spec: SpecState, leader: RecordValue) -> RecordValue:
-        """Return a leader's state after a crash has lost entries that `may_write_last` let it send before writing."""
+        """Return a leader's state after it has lost its unwritten entries in a crash.
+
+        Entries can be lost only if the rule `may_write_last` allowed the leader to send them before writing them.
+        """
         rest = after_a_loss(self._interpreter, spec, leader)
         written = path.unknown("written")
         path.assume(leader.log.snapshot.last_included_index <= written, written <= spec.last)
@@ -402,7 +414,10 @@ class CodeStep(StepView):
 
     @cached_property
     def finds_quorum(self) -> Term:
-        """Whether the rules count the server and its answering peers as a quorum, as `Timers` asks for CheckQuorum."""
+        """Whether the server and the peers that have answered it form a quorum, according to the rules.
+
+        `Timers.has_quorum` makes the same test to decide whether a leader gets the input CheckQuorum.
+        """
         state = self._whole_state
         peers = to_set(self._ask("peers", state))
         answering = set_of(lambda x: any_of(x == SERVER, all_of(peers.has(x), self.has_answered(x))), set)
@@ -432,7 +447,10 @@ def laws_for(leads: bool) -> list[Law]:
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require the laws for every step with an input of class `cls`, by a leader if `leads` or else a non-leader."""
+    """Require that every step whose input has the class `cls` satisfies the laws.
+
+    The server that takes the step is a leader if `leads` is true, and a non-leader otherwise.
+    """
     view = CodeStep(seen, leads, cls)
     for law in laws_for(leads):
         if law.is_about_state or not (cls in classes_of(law.inputs) if law.inputs else cls is not Restart):
@@ -450,7 +468,10 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
 
 def states(leads: bool) -> None:
-    """Require the laws about single states, for every state of a leader if `leads` and otherwise of a non-leader."""
+    """Require that every state of a server satisfies the laws that describe a state rather than a step.
+
+    The server is a leader if `leads` is true, and a non-leader otherwise.
+    """
     view = view_before(any_state(SpecState(), leads))
     for law in laws_for(leads):
         if law.is_about_state:

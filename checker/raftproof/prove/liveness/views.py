@@ -44,7 +44,10 @@ def live_servers() -> Term:
 
 
 def is_live(server: Term) -> Term:
-    """Return whether a server is live. The live servers are an arbitrary finite set that run and reach each other."""
+    """Return whether a server is live.
+
+    The live servers are those that keep running and can reach each other. They may be any finite set of servers.
+    """
     return HAS(live_servers(), as_z3(server))
 
 
@@ -157,7 +160,10 @@ class ServerView:
 
     @property
     def may_campaign(self) -> Term:
-        """Whether an election timeout must start a campaign. A learner only repeats a campaign that it has begun."""
+        """Whether an election timeout must make the server start a campaign.
+
+        For a learner, this is true only if the learner is already campaigning.
+        """
         is_member = any_of(self.is_voter(self.id), all_of(self.is_learner(self.id), self.campaigns))
         return all_of(negation(self.leads), if_else(self.is_removed(self.id), self.has_pending_change, is_member))
 
@@ -223,7 +229,10 @@ class StepView:
 
     @property
     def ignores_candidate(self) -> Term:
-        """Whether the server receives a vote request, not for a transfer, while it hears a leader (thesis 4.2.3)."""
+        """Whether the server ignores a vote request because it has recently heard from a leader (thesis 4.2.3).
+
+        A vote request that is part of a leadership transfer is never ignored.
+        """
         return all_of(self.input.is_a(core.VoteRequest), self.hears_leader, negation(self.input.is_transfer))
 
     @property

@@ -153,7 +153,10 @@ def prove_raft(
 
 
 def prove_theorem(certificate: Certificate, number: int) -> tuple[Certificate, TheoremResult]:
-    """Prove one theorem of the built-in specification in a worker, and return the proofs found and the outcome."""
+    """Prove one theorem of the built-in specification. This function runs in a worker.
+
+    Returns a certificate with the proofs that were found, and the outcome of the theorem.
+    """
     prover = Prover(RAFT, certificate, None)
     return prover.found, prover.outcome(theorems(RAFT)[number])
 
@@ -265,9 +268,11 @@ class Prover:
     def _failed(self, outcome: TheoremResult, failed: Obligation, theorem: SafetyTheorem) -> TheoremResult:
         """Return the outcome of a theorem after the short search has failed to prove one of its obligations.
 
-        This method looks for a small counterexample, then longer for a proof, and then for a large counterexample. A
-        lemma or a step of a derivation only helps to prove a proposition, which may be true even if the helper fails,
-        so the counterexample must violate the proposition itself.
+        This method first looks for a small counterexample. It then runs a longer search for a proof, and finally looks
+        for a large counterexample.
+
+        The failed obligation may be a lemma or a step of a derivation, which only helps to prove a proposition. The
+        proposition can be true even if the helper is false, so a counterexample must violate the proposition itself.
         """
         specification = self._specification
         goals = [failed]

@@ -1,13 +1,18 @@
 """Proof obligations of a specification: one for each action and proposition.
 
-The initial state satisfies the invariants (*initial*), and every action preserves them (*preserved*). Other
-propositions are *derived* from the invariants in every state. The safety properties follow from both (*follows*), and
-every step satisfies the propositions on steps (*step*). A *lemma* is proved from the invariants, the guard and the
-lemmas before it, and is a hypothesis for those after it.
+Each obligation belongs to one of these proof rules:
 
-A derivation by induction is posed as an action that changes nothing. Its guard contains the proposition's premise and
-the induction hypothesis, which `Derivation.smaller_cases` states. The induction is sound because its measure consists
-of natural numbers, compared from left to right. The proof also shows that these numbers are not negative.
+- *initial*: The initial state satisfies an invariant.
+- *preserved*: An action preserves an invariant.
+- *derived*: A proposition follows from the invariants in every state.
+- *follows*: A safety property follows from the invariants and the derived propositions.
+- *step*: An action satisfies a proposition about steps.
+- *lemma*: A lemma follows from the invariants, the action's guard and the earlier lemmas. The action's later
+  obligations may assume the lemma.
+
+A derivation by induction is encoded as an action that changes nothing. The action's guard contains the proposition's
+premise and the induction hypothesis (`Derivation.smaller_cases`). The induction is sound because its measure is a tuple
+of natural numbers in lexicographic order. A separate obligation shows that these numbers are not negative.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -63,7 +68,10 @@ def name_as_known(proposition: Proposition) -> str:
 
 
 def nearby_hypotheses(specification: Specification, obligation: Obligation) -> tuple[str, ...]:
-    """Return the names of the hypotheses that mention only functions of the obligation's proposition and action."""
+    """Return the names of the hypotheses that are closely related to an obligation.
+
+    A hypothesis qualifies if each function that it mentions also occurs in the obligation's proposition or action.
+    """
     if obligation.rule == "initial":
         return (INITIAL_STATE,)
     action = obligation.action or NO_CHANGE
@@ -93,7 +101,10 @@ def obligations(specification: Specification) -> Iterator[Obligation]:
 
 
 def obligations_of_actions(specification: Specification, known: tuple[Proposition, ...]) -> Iterator[Obligation]:
-    """Yield each action's lemmas, then the propositions it must preserve. `known` lists the derived propositions."""
+    """Yield the obligations of each action: first its lemmas, then the invariants and the propositions about steps.
+
+    `known` lists the derived propositions, which all of these obligations may assume.
+    """
     goals: dict[Rule, tuple[Proposition, ...]] = {"preserved": specification.invariants, "step": specification.steps}
     mentioned = {each.name: functions_in(each.formula) for each in (*specification.invariants, *specification.steps)}
     for action in specification.actions:
@@ -119,7 +130,10 @@ def is_affected(mentioned: set[Function], action: Action) -> bool:
 def derived(
     derivation: Derivation, rule: Rule, known: tuple[Proposition, ...], action: Action | None = None
 ) -> Iterator[Obligation]:
-    """Yield the obligations of a derivation: its steps, the conclusion, and that the measure is not negative."""
+    """Yield the obligations of a derivation.
+
+    They show that the measure, if there is one, is not negative, that each step holds, and that the conclusion holds.
+    """
     formula, premise, conclusion = derivation.parts()
     case = Action(
         f"{action.name}: {derivation.name}" if action else derivation.name,

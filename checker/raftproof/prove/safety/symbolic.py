@@ -1,8 +1,8 @@
 """Translation of the specification to Z3 formulas, for clusters, terms and logs of any size.
 
 Servers, quorums, entries and messages are uninterpreted sorts; terms and indexes are unbounded integers. The state
-before a step consists of uninterpreted functions. A changed function after the step is defined by cases: the assigned
-value where the action assigns, else the old value.
+before a step consists of uninterpreted functions. If an action changes a function, the new function is defined by
+cases: it returns the assigned value where the assignment applies, and the old value everywhere else.
 """
 
 import operator
@@ -80,7 +80,7 @@ class Symbolic:
         return {**scope.state, **changed}
 
     def _assigned(self, assignment: Assignment, action: Action, scope: SymbolicScope) -> Callable[..., Any]:
-        """Return the changed function: the old one, except where the assignment applies."""
+        """Return a function as it is after an assignment. Where the assignment does not apply, it keeps its values."""
         old = scope.state[assignment.function.name]
 
         def new(*arguments: Any) -> Any:
@@ -130,7 +130,10 @@ class Symbolic:
         return z3.ForAll(constants, formula_of(self.value(formula.body, within)), patterns=usable)
 
     def goal(self, formula: Expression, scope: SymbolicScope) -> tuple[Any, tuple[tuple[Variable, Any], ...]]:
-        """Replace a goal's outermost quantified variables by fresh constants; return the formula and those pairs."""
+        """Translate a goal, and replace its outermost quantified variables with fresh constants.
+
+        Returns the formula, and a (variable, constant) pair for each replaced variable.
+        """
         if not isinstance(formula, ForAll):
             return self.value(formula, scope), ()
         constants = tuple(self.constant(variable) for variable in formula.variables)

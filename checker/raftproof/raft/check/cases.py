@@ -1,6 +1,7 @@
-"""Divides a check of Raft into independent cases, which fix the terms in which writes, changes and crashes occur.
+"""Divides a check of Raft into independent cases.
 
-No case names a server, so symmetry is kept. An event that never happens fits every case.
+Each case fixes the terms in which certain writes, membership changes and crashes occur. No case names a server, so
+symmetry reduction still applies. A case does not force an event to happen: it only forbids the event in other terms.
 """
 
 from itertools import product
@@ -29,7 +30,10 @@ class CountedEvent(NamedTuple):
 
 
 class CaseLabel(NamedTuple):
-    """A step's label, with the kind and the term of its event. `kind` is empty if the case fixes no such event."""
+    """A step's label, together with the kind of event that the step is and the term in which it occurs.
+
+    `kind` is empty if the case does not fix the term of any event of that kind.
+    """
 
     inner: ActionLabel
     kind: str = ""
@@ -47,7 +51,10 @@ def terms_of(kind: str, bounds: Bounds) -> range:
 
 
 class CaseConstraint(LabelledConstraint):
-    """Enforces the bounds, and forbids events in other terms than the case fixes. It records the usual history."""
+    """Enforces the bounds, and allows each event only in the term that the case has fixed for it.
+
+    The history is the same as the one that `BoundsConstraint` records.
+    """
 
     def __init__(self, bounds: Bounds, case: Case) -> None:
         self._constraint = BoundsConstraint(bounds)
@@ -76,7 +83,10 @@ class CaseConstraint(LabelledConstraint):
 
 
 def smaller_cases(case: Case, bounds: Bounds, counts_crashes: bool) -> list[Case]:
-    """Divide a case by fixing the terms of its next events, all of one kind. Return [] if it cannot be divided."""
+    """Divide a case into smaller cases, or return [] if it cannot be divided.
+
+    The smaller cases also fix the terms of the next few events that `case` leaves open, such as the next two writes.
+    """
     rest = [event.kind for event in events_of(bounds)[len(case) :] if counts_crashes or event.kind != "crashes"]
     parts = [case]
     for kind in rest:

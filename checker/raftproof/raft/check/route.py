@@ -4,19 +4,20 @@
 Each stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
-   bounds is a *level*. A violation, or any limit except that on depth, ends the check.
-2. **Cases** (`run_cases`). A large level is divided into *cases*, which fix the terms of some events and run on
-   workers. A case that runs out of memory is divided again.
+   bounds is a *level*. The check ends when it finds a violation, or reaches any limit other than the depth limit.
+2. **Cases** (`run_cases`). A large level is divided into *cases*, which run on workers. Each case fixes the terms in
+   which some events occur. A case that runs out of memory is divided again.
 3. **Deviations** (`check_case`). A *deviation* is a step that the specification forbids. If the search finds one,
-   random continuations look for a violation that it causes. If they find none, the case is searched again without the
-   refinement property.
+   random runs continue from that step to look for a violation. If they find none, the case is searched again without
+   the refinement property.
 4. **Symmetry** (`search_case`). If the rules treat the servers differently, the search is repeated without symmetry.
-5. **Searches** (`run_searches`). The term-by-term search comes first, wherever it applies. If it gives up, the usual
-   searches of `raftproof.engine.modes` follow. They count every event, and use the fallback bounds if there are any.
-   If they therefore establish a narrower claim, the result records that as a `Narrowing`.
+5. **Searches** (`run_searches`). The term-by-term search is tried first, if it applies. It covers any number of crashes
+   and similar events. If it gives up, the usual searches of `raftproof.engine.modes` run instead. They allow only as
+   many events as the bounds specify, and they use the smaller bounds in `RaftCheck.fallback` if those are set. They may
+   therefore cover less than the check has announced, in which case the result contains a `Narrowing`.
 
-The suite and the mutants set all their bounds, and run one exploration on each worker. So they have one level and one
-case, and enter at stage 3.
+The suite and `raftproof mutants` set all their bounds, and run each exploration on a single worker. Their checks
+therefore have only one level and one case, and start at stage 3.
 """
 
 import gc
@@ -83,12 +84,13 @@ class RaftCheck:
         variant: The rules under test, usually as a name for `variant_named`. None stands for the standard rules.
         properties: The names of the properties.
         mode: The search that the user has chosen, if any.
-        code: The hash that `code_of` returns for the variant, so that a worker or checkpoint cannot use other code.
+        code: The hash of the variant's code, from `code_of`. It ensures that workers and checkpoints use the same code.
         traces_code: Whether to measure which lines of the rules have run, which takes time.
         tour: The name of a tour (one long, predefined run) to follow instead of exploring all behaviours.
-        fallback: Smaller bounds, with fixed candidates or cut links, for every search but the term-by-term one.
-        known_deviations: The kinds of deviation whose consequences an earlier check of the same rules has already
-            searched for. The refinement property ignores them.
+        fallback: Smaller bounds, with fixed candidates or cut links. They replace `bounds` if the term-by-term search
+            does not apply or gives up.
+        known_deviations: The kinds of deviation that the refinement property ignores, because an earlier check of the
+            same rules has already searched for their consequences.
     """
 
     bounds: Bounds
@@ -134,10 +136,11 @@ class RaftCheck:
 def new_check(
     bounds: Bounds, variant: Variant = None, only: Sequence[str] = (), mode: Mode | None = None, symmetry: bool = True
 ) -> RaftCheck:
-    """Return a check of the properties named in `only`, or by default of all safety properties.
+    """Return a check of the properties named in `only`. By default, the check covers all safety properties.
 
-    To keep the check from holding vacuously, it must also reach every situation that its bounds allow, and a `variant`
-    must differ from the standard rules in some step. Raises UsageError for an unknown variant or property.
+    Two more requirements keep a check from holding vacuously. The search must reach every situation that the bounds
+    allow, and a `variant` must differ from the standard rules in some step. Raises UsageError for an unknown variant or
+    property.
     """
     rules = variant_named(variant)
     available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
@@ -239,7 +242,10 @@ def plan_levels(problem: RaftCheck, named: Collection[str], only: Sequence[str] 
 def run_levels(
     plan: Sequence[RaftCheck], resources: Resources, observer: CheckObserver | None = None
 ) -> list[LevelResult]:
-    """Explore the levels until a violation, a limit or Ctrl-C. The last level returned has the verdict of the check."""
+    """Explore the levels in order, and stop early at a violation, a limit or Ctrl-C.
+
+    Returns the results of the explored levels. The last result contains the verdict of the whole check.
+    """
     observer = observer or CheckObserver()
     budget = Budget(resources.limits, None)
     levels: list[LevelResult] = []
@@ -386,7 +392,10 @@ def follow_deviation(problem: RaftCheck, case: Case, options: dict[str, Any], fi
 
 
 def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
-    """Explore one case up to its first violation or deviation, and start again without symmetry if that is unsound."""
+    """Explore one case up to its first violation or deviation.
+
+    If the rules turn out to treat the servers differently, the search starts again without symmetry reduction.
+    """
     bounds, rules = problem.bounds, problem.rules()
     recovery = RecoveryMonitor(bounds, rules)
     properties = properties_of(problem, recovery)
@@ -407,7 +416,10 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
 
 
 def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Property]:
-    """Return the properties that a check names, except membership situations if its rules have fixed members."""
+    """Return the properties that a check names.
+
+    If the rules do not support membership changes, the search is not required to reach situations that involve them.
+    """
     bounds, rules = problem.bounds, variant_named(problem.variant)
     runs_own_timers = RECOVERY in problem.properties and timers_of(rules) is not Timers
     known = [

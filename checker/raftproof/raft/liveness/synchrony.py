@@ -274,7 +274,10 @@ class SynchronousCluster:
         raise StuckError(f"a leadership transfer from s{first} to s{target} never ends")
 
     def _change(self, nodes: Nodes, change: core.Change | core.JointChange) -> Nodes:
-        """Request a change, at a follower if there is one, until it is committed. Return the resulting cluster."""
+        """Request a membership change repeatedly until it is committed, and return the resulting cluster.
+
+        The request goes to a follower, or to the leader if there is no follower.
+        """
         leader, members = self._leader_and_members(nodes)
         asked = min(members.members - {leader}, default=leader)
         applied = len(nodes[leader].applied)
@@ -366,7 +369,10 @@ class RecordingCluster(SynchronousCluster):
         return result
 
     def stuck_run(self) -> list[TakenStep]:
-        """Return the steps that lead to the stuck round, without the rounds that tried other requests on the way."""
+        """Return the steps that lead to the round in which the cluster got stuck, followed by that round's steps.
+
+        Several requests are tried from the same state, so some recorded rounds are side branches. They are left out.
+        """
         path = self._rounds[-1:]
         for earlier in reversed(self._rounds[:-1]):
             start = path[0].before

@@ -133,7 +133,8 @@ def allegiance(server: core.ServerState) -> tuple[object, ...]:
 def may_depose(call: CoreCall) -> bool:
     """Return whether the input may make a leader step down.
 
-    Vote messages need a newer term. Other messages, except forwarded requests, need at least the current term.
+    A vote request or response may do so only if its term is newer than the leader's. A forwarded request may do so in
+    any term. Any other message must have at least the leader's term.
     """
     if call.sender is None:
         return True
@@ -200,13 +201,19 @@ def messages_within_limits(call: CoreCall) -> Iterator[str]:
 
 
 def latest_round(call: CoreCall, term: int) -> int:
-    """Return the latest read round of `term` that the server has started, or has just heard of from the leader."""
+    """Return the latest read round that the server knows of in `term`.
+
+    The server may have started that round itself, or may learn of it from the leader's message in this step.
+    """
     is_heard = isinstance(call.input, core.AppendEntries | core.InstallSnapshot) and call.input.term == term
     return max(call.before.server.read_round, call.after.server.read_round, call.input.read_round if is_heard else 0)
 
 
 def exceeds_limits(entries: core.Entries, bounds: Bounds, messages: int = 1) -> bool:
-    """Return whether the entries exceed the batch limits of this many messages. A single entry may have any size."""
+    """Return whether the entries are too many or too large to fit into the given number of messages.
+
+    A single entry is never too large.
+    """
     is_too_large = len(entries) > 1 and size_of(entries) > messages * bounds.batch_bytes
     return is_too_large or len(entries) > messages * bounds.batch
 

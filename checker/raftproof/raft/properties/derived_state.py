@@ -1,16 +1,16 @@
 """Derived State Follows the Log: what a server derives from its log must not depend on how that log came about.
 
-Implementations cache facts such as their configuration, and forget to refresh a cache when a truncation or a snapshot
-changes the log (openraft#1808). No single step from such a state need be forbidden, because a server may ask fewer
-servers for their votes. So this invariant compares each server with a copy that has just restarted from the same disk,
-in two ways:
+Implementations cache facts such as their configuration, and may forget to refresh a cache when a truncation or a
+snapshot changes the log (openraft#1808). The refinement check can miss this bug, because each step may still be
+allowed. For example, a server may ask fewer servers for their votes. So this invariant compares each server with a copy
+that has just restarted from the same disk, in two ways:
 
-- The rules that answer questions about the members must give the same answers for both.
-- If `start` computes a custom field from the log, taking that field from the copy must not change how the server
-  campaigns and votes.
+- The rules that answer questions about the members must give the same answers for the server and for the copy.
+- If `start` computes a custom field from the log, the server must campaign and vote in the same way when that field is
+  replaced with the copy's value.
 
-A restarted server knows less, so it may be more cautious than a running one. Where that can explain a difference, the
-running server is not reported as long as it behaves as the standard rules would.
+A restarted server knows less than a running server, so it may be more cautious. If that could explain a difference, the
+difference is reported only if the running server also departs from the standard rules.
 """
 
 import dataclasses
@@ -55,7 +55,7 @@ SAMPLE_LOGS = (
 
 
 def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return the invariant that the rules derive the same facts for a server as they would after its restart."""
+    """Return the invariant that restarting a server would not change the facts that the rules derive from its log."""
     # The rules are created only on first use, because they may refuse the bounds.
     comparison = cache(lambda: RestartComparison(bounds.raft(variant), bounds.raft()))
 

@@ -93,10 +93,11 @@ def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> boo
 
 
 def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums | None = None) -> Property:
-    """Return the invariant that every applied entry is on enough disks for each election quorum to include one.
+    """Return the invariant that, for each applied entry, every election quorum includes a server with it on disk.
 
     During joint consensus, it is enough if the outgoing voters store the entry, because every election also needs a
-    majority of them. This happens in libraries that use a configuration only once it is applied.
+    majority of them. Libraries in which a configuration takes effect only when it is applied may commit an entry on the
+    outgoing voters alone.
     """
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:

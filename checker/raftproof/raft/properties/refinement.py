@@ -66,8 +66,8 @@ class Observed(NamedTuple):
 def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Observed:
     """Return the observable part of a step in the model.
 
-    If the server crashes within the step, the whole step counts only if it has sent a message or finished its disk
-    writes. Otherwise only the part that has reached the disk counts.
+    If the server crashes within the step, the result depends on how far it got. If it had sent a message or finished
+    its disk writes, the whole step is observable. Otherwise only the changes that reached the disk are observable.
     """
     after: ModelNode = step.state  # type: ignore[assignment]
     sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
@@ -142,8 +142,8 @@ class Refinement:
     def _violation_of_reads(self, before: ModelNode, input: Any, step: Any) -> StepViolation | None:
         """Return how a step's handling of reads violates the specification, or None.
 
-        Crashes are skipped, because they discard all reads, and an interrupted step is also validated without the
-        crash.
+        Steps with a crash are skipped, because a crash discards all reads. Nothing is missed if a crash interrupts a
+        step, because the checker also validates the same step without the crash.
         """
         if before.crash_after is not None or isinstance(input, Crash):
             return None
@@ -256,7 +256,10 @@ class Refinement:
 
 
 def is_refusal(message: Any, sender: core.ServerState) -> bool:
-    """Return whether a message is a refusal in the sender's term. A server may refuse anything at any time."""
+    """Return whether a message refuses a request, and carries its sender's current term.
+
+    Such a message needs no action of the specification, because a server may refuse any request at any time.
+    """
     if message.term != sender.current_term:
         return False
     match message:
