@@ -33,9 +33,9 @@ def reachable_vectors(system: System) -> set[Vector]:
     return set(networks)
 
 
-def abstract_vectors(system: System, properties: Any = (), symmetry: bool = True) -> set[Vector]:
+def abstract_vectors(system: System, properties: Any = (), **options: Any) -> set[Vector]:
     """Return the vectors in all abstract states, with their permutations."""
-    search = AbstractionSearch(system, properties, SearchOptions(symmetry=symmetry))
+    search = AbstractionSearch(system, properties, SearchOptions(**options))
     search.run()
     assert search.visited_all
     group: Symmetry = search.symmetry

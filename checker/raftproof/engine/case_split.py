@@ -359,7 +359,10 @@ def combined_property(checked: PropertyResult, results: Sequence[Result], comple
 
 
 def count_vectors(results: Sequence[Result]) -> int:
-    """Count the distinct vectors of all results, with their permutations; see `Result.fingerprints`."""
+    """Count the distinct combinations of process states that the cases have reached together.
+
+    A combination that two cases reach counts once. One that stands for several under symmetry counts for all of them.
+    """
     import numpy as np  # only bfs mode has fingerprints, and the other modes need not wait for this import
 
     rows = np.frombuffer(b"".join(result.fingerprints for result in results), "<u8").reshape(-1, 2)

@@ -8,12 +8,12 @@ search starts from the beginning. All but the last are plain Python, so most che
 | variables mode                    | `shared_variables`                | never                                  |
 | abstraction mode, with the key    | `may_merge_states`, and a key     | at an alarm that no walk can confirm   |
 | reference mode                    | anything                          | after `MAX_REFERENCE_EVENTS` (*)       |
-| abstraction mode, without any key | `may_merge_states`, two processes | at an alarm that no walk can confirm   |
+| abstraction mode, only networks   | `may_merge_states`, two processes | at an alarm that no walk can confirm   |
 | bfs mode                          | a single initial state            | never                                  |
 
 (*) It also gives up at the limits on states and depth, because the later searches may finish within them.
 
-Without a key, abstraction mode merges only the states that differ in nothing but their messages.
+The second search in abstraction mode merges only states that differ in nothing but their messages.
 
 The order depends neither on elapsed time nor on cached machine code, so a check has the same result on every machine.
 """
@@ -54,7 +54,9 @@ class SearchAttempt(NamedTuple):
     def __str__(self) -> str:
         if self.mode != "abstraction":
             return f"in {self.mode} mode"
-        return "without sorting steps by round" if self.system.abstraction_key else "without an abstraction key"
+        if self.options.merges_only_networks:
+            return "without merging process states"
+        return "without sorting steps by round"
 
 
 def attempts_for(
@@ -76,7 +78,8 @@ def attempts_for(
     attempts.append(SearchAttempt("reference", system, replace(options, max_events=MAX_REFERENCE_EVENTS)))
     # A single process rarely has messages, and then there is nothing to merge.
     if may_merge and (has_key or (mode is None and len(system.processes) > 1)):
-        attempts.append(SearchAttempt("abstraction", replace(system, abstraction_key=None, clock=None), options))
+        finest = replace(options, merges_only_networks=True)
+        attempts.append(SearchAttempt("abstraction", replace(system, clock=None), finest))
     return [*attempts, SearchAttempt("bfs", system, options)]
 
 

@@ -34,6 +34,9 @@ class SearchOptions:
     max_events: int | None = None
     """Makes reference mode a first attempt: it gives up after this many events, and at a limit of states or depth."""
 
+    merges_only_networks: bool = False
+    """Makes abstraction mode keep different process states apart, even if they have the same abstraction key."""
+
     confirming_systems: tuple[System, ...] = ()
     """If the search explores a relaxed system, the systems in which it looks for a counterexample, in this order."""
 

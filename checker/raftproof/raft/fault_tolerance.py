@@ -3,7 +3,7 @@
 For all reachable vectors of local states and all subsets of failed servers, a search decides whether the
 survivors can commit a new write. All messages in flight are lost; the survivors keep their state.
 
-The vectors come from abstraction mode without a key, so a few of them may be unreachable. That cannot spoil an answer
+The search for vectors merges networks, so a few of the vectors may be unreachable. That cannot spoil an answer
 that is the same for all vectors. An answer that contradicts the specification counts only once a real behaviour
 shows it.
 
@@ -353,12 +353,12 @@ class RowBuilder:
         return self.budget.remaining_limits().max_seconds
 
     def _system(self, bounds: Bounds) -> System:
-        return replace(raft_system(bounds, variant_named(self._variant), NonRaisingServer), abstraction_key=None)
+        return raft_system(bounds, variant_named(self._variant), NonRaisingServer)
 
     def _run(self, bounds: Bounds, symmetry: bool) -> AbstractionSearch:
         """Explore the run before the failures."""
-        system = self._system(bounds)
-        run = AbstractionSearch(system, (), SearchOptions(self.budget.remaining_limits(), self._progress, symmetry))
+        options = SearchOptions(self.budget.remaining_limits(), self._progress, symmetry, merges_only_networks=True)
+        run = AbstractionSearch(self._system(bounds), (), options)
         with suppress(LimitError):
             run.run()
         require_time(self.budget)
@@ -383,7 +383,8 @@ class RowBuilder:
 
         is_right = always("Right", lambda *state: not wrong_example(*state), "cluster", ghost_view=entries_committed)
         limits: dict[str, Any] = {"max_states": MAX_CONFIRMING_STATES, "max_seconds": self._seconds_left}
-        found = check(self._system(bounds), [is_right], symmetry=symmetry, **limits).counterexample
+        system = replace(self._system(bounds), abstraction_key=None)  # the key would add too many vectors to evaluate
+        found = check(system, [is_right], symmetry=symmetry, **limits).counterexample
         if found is None:
             require_time(self.budget)
             size = f"{counted(bounds.servers, 'server')} and {counted(cell.failures, 'failure')}"

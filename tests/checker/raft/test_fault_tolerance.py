@@ -3,7 +3,6 @@
 import json
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -210,7 +209,7 @@ def test_messages_in_flight_are_lost() -> None:
 
 
 def situations(bounds: Bounds, variant: type[Raft] = Raft) -> Iterator[Situation]:
-    run = AbstractionSearch(replace(raft_system(bounds, variant), abstraction_key=None), (), SearchOptions())
+    run = AbstractionSearch(raft_system(bounds, variant), (), SearchOptions(merges_only_networks=True))
     run.run()
     reached: Any = dict.fromkeys(processes for processes, _ in run.configurations())
     for failures in range(bounds.servers + 1):

@@ -98,11 +98,12 @@ def reached_by_terms(bounds: Bounds, case: Case = WHOLE) -> tuple[set[Any], set[
     ids=str,
 )
 def test_it_reaches_all_logs_and_server_states_of_the_real_system(options: dict[str, Any]) -> None:
-    """Larger clusters are compared with the search without a key, which reaches at least the real vectors."""
+    """Larger clusters are compared with the search that merges only networks, and so has all real vectors."""
     bounds = with_fields(NO_WRITE, **options)
     logs, nodes = reached_by_terms(bounds)
-    system = with_fields(raft_system(bounds), abstraction_key=None)
-    for vector, _ in reachable_vectors(system) if bounds.all_servers == 2 else abstract_vectors(system):
+    system = raft_system(bounds)
+    is_small = bounds.all_servers == 2
+    for vector, _ in reachable_vectors(system) if is_small else abstract_vectors(system, merges_only_networks=True):
         assert tuple(map(log_of, vector)) in logs
         assert nodes.issuperset(vector)
 

@@ -1,7 +1,7 @@
-"""Facts about a server that earlier turns imply but no step reports, such as whom it follows and who has answered it.
+"""Facts about a server that follow from its earlier inputs but that no step reports, such as which leader it follows.
 
-Some facts make a duty fall due, and others excuse the server. The first kind is recorded only when it is certain, and
-the second kind as soon as it is possible. A turn that is not clear (see `turns`) can therefore only excuse a server.
+Some facts oblige the server to act, and others excuse it from acting. To avoid false alarms, an obligation is recorded
+only when it is certain, whereas an excuse is recorded as soon as it is possible.
 """
 
 from dataclasses import dataclass, field

@@ -1,13 +1,12 @@
 """The names of abstract states, and the choice of one canonical name among those that are equal under symmetry."""
 
-from collections.abc import Callable
 from functools import cache
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from raftproof.engine.abstraction.numbering import IDENTITY, Numbering
 from raftproof.engine.abstraction.steps import StepTable
 from raftproof.engine.abstraction.voting import VotingCase, no_prediction
-from raftproof.engine.symmetry import groups_of
+from raftproof.engine.symmetry import Permutation, groups_of
 from raftproof.model import Value
 from raftproof.model.system import require_hashable
 
@@ -23,15 +22,26 @@ class StateName(NamedTuple):
     keys: tuple[int, ...]
 
 
-class Naming:
-    """Numbers the abstraction keys, and finds canonical names."""
+class ProcessKey(NamedTuple):
+    """The facts about one process on which all states of an abstract state agree."""
 
-    def __init__(self, steps: StepTable, abstraction_key: Callable[[Any, Any], Value]) -> None:
+    declared: Value
+    """The result of `System.abstraction_key`, or None if the system has no such function."""
+
+    state: Value
+    """The whole state of the process if only networks are merged, and otherwise None."""
+
+
+class Naming:
+    """Numbers the keys of the processes, and finds canonical names."""
+
+    def __init__(self, steps: StepTable, merges_only_networks: bool) -> None:
         self._steps = steps
-        self._abstraction_key = abstraction_key
+        self._abstraction_key = steps.semantics.system.abstraction_key
+        self._includes_states = merges_only_networks
         self._group = steps.group
         self._interchangeable = groups_of(steps.semantics.system)
-        self._keys: Numbering[Value] = Numbering(steps.group, steps.symmetry.value)
+        self._keys: Numbering[ProcessKey] = Numbering(steps.group, self._permute_key)
         self._no_prediction = no_prediction(len(steps.addressed_to))
         self._permuted_key = cache(self._keys.permuted)
         self._permuted_case = cache(VotingCase.permuted)
@@ -45,9 +55,14 @@ class Naming:
     def _compute_key_after(self, before: int | None, node: int) -> int:
         """Return a process's abstraction key after it enters a node. `before` is its previous key, or None."""
         _, state = self._steps.nodes.values[node]
-        key = self._abstraction_key(None if before is None else self._keys.values[before], state)
-        require_hashable(key, "abstraction_key")
-        return self._keys.number(key)
+        declared = None
+        if self._abstraction_key is not None:
+            declared = self._abstraction_key(None if before is None else self._keys.values[before].declared, state)
+            require_hashable(declared, "abstraction_key")
+        return self._keys.number(ProcessKey(declared, state if self._includes_states else None))
+
+    def _permute_key(self, key: ProcessKey, names: Permutation) -> ProcessKey:
+        return ProcessKey(*(None if part is None else self._steps.symmetry.value(part, names) for part in key))
 
     def _compute_without_case(self, ghost: int, keys: tuple[int, ...]) -> tuple[StateName, int]:
         """Return the canonical name that has no voting prediction, and the permutation that leads to that name."""

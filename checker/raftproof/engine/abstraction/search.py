@@ -29,11 +29,6 @@ MAX_WALKED_EVENTS = 3_000_000
 """The walks that confirm a finding may try more events after a larger search: small systems have a cheap fallback."""
 
 
-def whole_state(_: Value, state: Value) -> Value:
-    """Use the whole process state as the abstraction key. States are then merged only if just their messages differ."""
-    return state
-
-
 class AbstractionSearch:
     """The `Engine` of mode "abstraction"."""
 
@@ -61,7 +56,8 @@ class AbstractionSearch:
         self._ticks = 0
         self._abstract_monitor = Monitor(properties)  # may record unreachable witnesses, unlike `self.monitor`
         self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
-        self._naming = Naming(self._steps, system.abstraction_key or whole_state)
+        self._merges_only_networks = options.merges_only_networks or system.abstraction_key is None
+        self._naming = Naming(self._steps, self._merges_only_networks)
         self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
         self._rounds: list[RoundStates] = []
         self._graph = WaypointGraph()
@@ -76,7 +72,7 @@ class AbstractionSearch:
         except (LimitError, MemoryError, AsymmetryError):
             raise
         except OverflowError as error:
-            if self._system.abstraction_key is None:  # only messages were merged, so no other search would end either
+            if self._merges_only_networks:  # the process states are nearly exact, so no other search would end either
                 raise LimitError(Limit(LimitKind.GROWING_NETWORK, f"{error}: bound your resends")) from error
             self.inconclusive_reason = self.inconclusive_reason or str(error) or describe(error)
         except Exception as error:  # a model need not be prepared for unreachable states
@@ -264,7 +260,7 @@ class AbstractionSearch:
         self._ticks += 1
 
     def configurations(self) -> Iterator[tuple[tuple[Value, ...], Value]]:
-        """Yield the process states and ghost of every vector in every abstract state."""
+        """Yield every combination of process states that the search considers possible, with its ghost state."""
         for node_sets, ghost in self.abstract_states():
             yield from ((vector, ghost) for vector in product(*node_sets))
 
@@ -307,7 +303,7 @@ class AbstractionSearch:
         return self._steps.answers([update for current in self._rounds for update in current.round.ghost_updates])
 
     def verify_symmetry(self) -> None:
-        """Do nothing, because `run` has already verified the symmetry.
+        """Do nothing, because this engine verifies the symmetry during `run`.
 
-        The check cannot wait until after `run`, because a permuted step may raise an alarm or be a witness.
+        It has to, because the renamed steps that it tries may violate a property or show that one is reachable.
         """

@@ -1,10 +1,11 @@
 """Split a round into cases according to how the processes vote.
 
-Including votes in the abstraction keys would multiply the abstract states. Without any knowledge of votes, however, a
-process could vote for two candidates. So each case predicts the first winner of the round, and just enough about the
-votes. There are two kinds of case. In the first kind, the processes of one quorum vote for nobody but the winner. In
-the second kind, so many processes withhold their vote that the winner cannot have a quorum. The second kind covers
-faulty rules that let a process win without a quorum.
+If abstract states were told apart by every vote, there would be far too many. But if they said nothing about votes, a
+process could seem to vote for two candidates. So each case predicts which process will win the round first, and makes
+one of two predictions about the votes:
+
+- The processes of one quorum vote for nobody but the winner.
+- Too many processes withhold their vote for the winner to have a quorum. Only faulty rules can then elect it.
 """
 
 import enum

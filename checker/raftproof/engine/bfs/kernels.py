@@ -108,7 +108,10 @@ class BfsTables(NamedTuple):
 
 
 class BfsScratch(NamedTuple):
-    """The temporary arrays of one thread in `expand_states`. The first five are networks: int32[pid] -> inbox."""
+    """The temporary arrays of one thread in `expand_states`.
+
+    Each of the first five describes a network, as an int32 array that holds the number of each process's inbox.
+    """
 
     before: np.ndarray
     """The network of the state that is being expanded."""

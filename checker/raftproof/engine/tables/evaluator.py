@@ -72,7 +72,7 @@ class ViewTable:
         return signatures
 
     def value(self, item: int) -> Any:
-        """Return the view of an item, as the predicate gets it."""
+        """Return the process state or ghost with this number, after the property's view function was applied to it."""
         return self._value_of(item) if self._view is None else self._views.values[self._view_numbers.array[item]]
 
     def values(self, items: Array) -> Iterator[Any]:

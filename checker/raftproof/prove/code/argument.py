@@ -243,7 +243,10 @@ def keeps(n: Term, before: Term, after: Term) -> Term:
 
 
 def sequences_keep() -> None:
-    """Prove by induction that a sequence of actions satisfies `keeps`. `frame_parts` proves it for single actions."""
+    """Prove by induction that a sequence of one server's actions disturbs no other server and no message.
+
+    `keeps` defines this, and `frame_parts` proves it for single actions.
+    """
     first, second, third = z3.Consts("first second third", SPEC)
     path.require("no action", keeps(SERVER, first, first))
     path.assume(keeps(SERVER, first, second), keeps(SERVER, second, third))

@@ -148,7 +148,10 @@ def is_number(value: Value) -> bool:
 
 
 def for_examples(summary: Term, result: Term) -> Term:
-    """Return `summary`, and record that it equals `result`. Only examples use this equality, and proofs do not."""
+    """Return `summary`, which is a simpler term that a proof uses in place of a function's real `result`.
+
+    The two are known to be equal only when the prover searches for a concrete input to run on CPython.
+    """
     path.describe_for_examples(implies(all_of(*path.guards), summary == result))
     return summary
 

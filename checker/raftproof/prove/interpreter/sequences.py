@@ -262,7 +262,7 @@ def count_true(part: ItemRange) -> Term:
 
 
 def ordered_name(part: ItemRange) -> Term:
-    """Return a Z3 term for the set of those x for which a part has an item.
+    """Return a Z3 term for the set of integers at which this part of a sequence contains an item.
 
     The term comes with axioms that define MEMBERS_BELOW and MEMBER_AT for that set.
     """

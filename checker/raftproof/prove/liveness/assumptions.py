@@ -185,7 +185,7 @@ def arrives(message: RunMessage, kinds: Any, k: Step, p: Server) -> Term:
 
 
 def arrival_of(kinds: Any, k: Step, p: Server) -> Term:
-    """Return a step in which server p gets the message `step(k).sent(kinds, p)`."""
+    """Return the later step in which server p gets the message, of one of these kinds, that step k sent to it."""
     return arrival(step(k).sent(kinds, p), k, p)
 
 

@@ -228,7 +228,7 @@ class CheckObserver:
 
 
 def plan_levels(problem: RaftCheck, named: Collection[str], only: Sequence[str] = ()) -> list[RaftCheck]:
-    """Return one check for each level, ending with `problem`. Bounds that the user has `named` are never reduced."""
+    """Return checks with growing bounds, ending with `problem`. Bounds that the user has `named` stay the same."""
     fixed = {*named, "crashes"} if problem.goes_by_terms else named  # term by term, crashes cost nothing
     levels = []
     for bounds in smaller_levels(problem.bounds, fixed, only):

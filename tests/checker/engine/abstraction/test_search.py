@@ -32,9 +32,9 @@ systems = st.builds(replace, tables.systems(), abstraction_key=local_keys)
 
 
 @settings(max_examples=cases(400, part=20))
-@given(systems, st.booleans())
-def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool) -> None:
-    assert abstract_vectors(system, symmetry=symmetry) >= reachable_vectors(system)
+@given(systems, st.booleans(), st.booleans())
+def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool, is_finest: bool) -> None:
+    assert abstract_vectors(system, symmetry=symmetry, merges_only_networks=is_finest) >= reachable_vectors(system)
 
 
 @settings(max_examples=cases(400, part=20))
@@ -61,9 +61,7 @@ def test_verdicts_are_those_of_bfs_mode(system: System, properties: list[Propert
 )
 def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
     system = raft_system(bounds)
-    finer = (
-        reachable_vectors(system) if bounds.servers == 2 else abstract_vectors(replace(system, abstraction_key=None))
-    )
+    finer = reachable_vectors(system) if bounds.servers == 2 else abstract_vectors(system, merges_only_networks=True)
     assert abstract_vectors(system, raft_properties(bounds)) >= finer
 
 
@@ -163,4 +161,4 @@ def test_bfs_mode_decides_what_no_search_in_plain_python_can(
     result = check(COIN, [always("p", lambda state: len(state or ()) < 2)], progress=reports.append)
     assert (result.verdict, result.mode) == ("holds", "bfs")
     steps = [report.note.partition("exploring again ")[2] for report in reports if "again" in report.note]
-    assert steps == ["in reference mode", "without an abstraction key", "in bfs mode"]
+    assert steps == ["in reference mode", "without merging process states", "in bfs mode"]
