@@ -21,7 +21,8 @@ pytestmark = [
 def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     pytest.importorskip("mkdocs", reason="the extra docs is not installed")
     directory = tmp_path_factory.mktemp("site")
-    subprocess.run([sys.executable, "-m", "mkdocs", "build", "--quiet", "--site-dir", directory], cwd=ROOT, check=True)
+    # Not --quiet, which would also keep a broken link from failing the build.
+    subprocess.run([sys.executable, "-m", "mkdocs", "build", "--site-dir", directory], cwd=ROOT, check=True)
     return directory
 
 
