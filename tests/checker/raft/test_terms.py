@@ -20,6 +20,7 @@ from raftproof.raft.rules import AUDITED_CORE, code_of, core_digest, variant_nam
 from raftproof.raft.symmetry import permute_entries, permute_node
 from raftproof.raft.terms import by_terms
 from raftproof.raft.views import log_of
+from raftspec.properties import REFINES_THE_SPECIFICATION
 from tests.support.detectors import TERMS, mutants_detected_by
 from tests.support.exact import abstract_vectors, reachable_vectors
 from tests.support.marks import thorough, thorough_except
@@ -233,6 +234,15 @@ def test_a_sceptic_gets_no_wrong_holds(rules: str) -> None:
     result = problem.search(WHOLE)
     assert result.counterexample.violated == name
     assert_replays(result, variant)
+
+
+@pytest.mark.thorough
+def test_walks_find_the_violation_that_a_runaway_counter_causes() -> None:
+    """The next search would need minutes and gigabytes to notice that next_index falls without end."""
+    mutant = MUTANTS["every-rejection-backs-up"]
+    result = problem_of(mutant.bounds, mutant.name, REFINES_THE_SPECIFICATION.name).check(WHOLE)
+    assert result.counterexample.violated == "No Exception"
+    assert result.clock_failure is None
 
 
 class CountsHeartbeats(Raft):

@@ -236,12 +236,13 @@ class StepTable:
                     self.execute(call, is_recorded)
 
     def require_short(self, length: int) -> None:
-        """Raise OverflowError if a chain of steps or rounds is too long, so that a search without the clock takes over.
+        """Raise AlarmError if a chain of steps or rounds is too long.
 
-        That search may still finish, because the system that it explores may be finite even if this one is infinite.
+        A counter that runs away often causes a violation on its way, so walks look for one. If they find none, a search
+        without the clock takes over. It may still finish, because its system may be finite even if this one is not.
         """
         if length > MAX_CHAIN_LENGTH and self.clock is not ONE_ROUND:
-            raise OverflowError(f"a counter may grow without end (more than {MAX_CHAIN_LENGTH} steps in a row)")
+            raise AlarmError(f"a counter may grow without end (more than {MAX_CHAIN_LENGTH} steps in a row)")
 
     def _check(self, call: StepCall, step: Step | Exception, effect: int, is_recorded: bool) -> None:
         """Raise AlarmError if a step raises, violates a property, returns to an earlier round or changes a vote."""
