@@ -25,6 +25,7 @@ from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.case_split import WHOLE
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.symmetry import AsymmetryError, Symmetry
 from raftproof.model import System, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.check.route import RaftCheck
@@ -39,7 +40,7 @@ from raftproof.raft.liveness.survivors import (
     has_live_quorum,
 )
 from raftproof.raft.properties.invariants import STATE_INVARIANTS
-from raftproof.raft.rules import code_of, variant_named
+from raftproof.raft.rules import code_of, needs_full_audit, variant_named
 from raftproof.raft.system import raft_system
 from raftproof.raft.views import entries_committed
 from raftproof.tasks import Tasks
@@ -124,7 +125,7 @@ class FailureRow:
     states: int
     """The states kept while exploring the run before the failures."""
     vectors: int
-    """The vectors of local states that may be reachable, up to a permutation of the servers."""
+    """The vectors of local states that may be reachable. If the rules are symmetric, permutations count only once."""
     hopeless: int
     """The states visited after failures in search of a new write that cannot be committed."""
     seconds: float
@@ -234,10 +235,12 @@ class CellTask(NamedTuple):
     failed: tuple[int, ...]
     situations: Counter[Situation]
     limits: SearchLimits
+    verifies_symmetry: bool
+    """Each situation stands for its permutations, but the survivors take steps that the run before has not verified."""
 
 
 def search_situations(task: CellTask) -> tuple[Cell, int]:
-    """Return a task's part of its cell, and the number of hopeless states visited. Raises UnfinishedError."""
+    """Return a task's part of its cell, and how many states were hopeless. Raises UnfinishedError or AsymmetryError."""
     tick = partial(require_time, Budget(task.limits, None))
     # One for all situations: a state that cannot reach a new write need not be searched again.
     continuations = Continuations(task.bounds, variant_named(task.variant), tick)
@@ -249,6 +252,8 @@ def search_situations(task: CellTask) -> tuple[Cell, int]:
             found = continuations.search(situation)
             lengths[situation] = found.length if found else 0
             examples.setdefault(found is not None, CellExample(situation, found))
+        if task.verifies_symmetry:
+            continuations.verify_symmetry(Symmetry(raft_system(task.bounds, variant_named(task.variant)), True))
     cell = Cell(
         failures=len(task.failed),
         situations=task.situations.total(),
@@ -298,37 +303,42 @@ class RowBuilder:
     ) -> None:
         self._tasks = tasks
         self._variant = variant
+        self._changed_rules = None if variant_named(variant) is Raft else variant
         self._progress = progress
         self.budget = Budget(SearchLimits(max_seconds=max_seconds), None)
         self.rows: list[FailureRow] = []
 
     def add_row(self, bounds: Bounds) -> None:
         begun = self.budget.seconds
-        size = counted(bounds.servers, "server")
-        self._note(f"exploring the states of {size}")
-        safety = self._check_safety(bounds)
-        symmetry = safety is None or safety.symmetry
+        self._note(f"exploring the states of {counted(bounds.servers, 'server')}")
+        found = self._check_safety(bounds).counterexample
+        try:
+            row = self._row(bounds, symmetry=True)
+        except AsymmetryError:
+            row = self._row(bounds, symmetry=False)
+        self.rows.append(replace(row, seconds=self.budget.seconds - begun, violated=found.violated if found else None))
+
+    def _row(self, bounds: Bounds, symmetry: bool) -> FailureRow:
+        """Compute a row. With `symmetry`, raises AsymmetryError if the rules treat the servers differently."""
         run = self._run(bounds, symmetry)
-        self._note(f"trying all failures of {size}")
+        self._note(f"trying all failures of {counted(bounds.servers, 'server')}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
         tasks = self._tasks if self._tasks.width > 1 and len(reached) >= MIN_PARALLEL_VECTORS else Tasks()
         parts: dict[int, list[Cell]] = defaultdict(list)
         hopeless = 0
-        for part, visited in self._search(tasks, self._cell_tasks(bounds, reached)):
+        verifies_symmetry = run.uses_symmetry and needs_full_audit(self._changed_rules)
+        for part, visited in self._search(tasks, self._cell_tasks(bounds, reached, verifies_symmetry)):
             parts[part.failures].append(part)
             hopeless += visited
         cells = tuple(merge_cells(parts[failures]) for failures in sorted(parts))
-        violated = safety.counterexample.violated if safety and safety.counterexample else None
-        seconds = self.budget.seconds - begun
-        row = FailureRow(bounds, run.states, len(reached), hopeless, seconds, cells, violated)
-        self.rows.append(replace(row, cells=tuple(self._confirm(row, cell, symmetry) for cell in cells)))
+        row = FailureRow(bounds, run.states, len(reached), hopeless, 0, cells)
+        return replace(row, cells=tuple(self._confirm(row, cell, symmetry) for cell in cells))
 
-    def _check_safety(self, bounds: Bounds) -> Result | None:
-        """Check changed rules in the run before the failures, and learn whether they treat all servers alike."""
-        if variant_named(self._variant) is Raft:  # `raftproof check` covers these bounds
-            return None
+    def _check_safety(self, bounds: Bounds) -> Result:
+        """Check the safety of the run before the failures, in the same way as `raftproof check` does."""
         names = tuple(checked.name for checked in STATE_INVARIANTS)
-        problem = RaftCheck(bounds, self._variant, names, None, True, code_of(self._variant), traces_code=False)
+        variant = self._changed_rules
+        problem = RaftCheck(bounds, variant, names, None, True, code_of(variant), traces_code=False)
         result = problem.check(WHOLE, max_seconds=self._seconds_left, progress=self._progress)
         if result.verdict == "inconclusive":
             require_time(self.budget)
@@ -393,7 +403,7 @@ class RowBuilder:
         example = wrong_example(last.processes, entries_committed(last.ghost))
         return replace(cell, impossible_example=example) if should_survive else replace(cell, possible_example=example)
 
-    def _cell_tasks(self, bounds: Bounds, reached: Iterable[Reached]) -> Iterator[CellTask]:
+    def _cell_tasks(self, bounds: Bounds, reached: Iterable[Reached], verifies_symmetry: bool) -> Iterator[CellTask]:
         """Yield a task for each set of failed servers."""
         for failures in range(bounds.all_servers + 1):
             by_failed: dict[tuple[int, ...], Counter[Situation]] = defaultdict(Counter)
@@ -402,7 +412,8 @@ class RowBuilder:
                     failed = tuple(pid for pid, node in enumerate(situation) if node is FAILED)
                     by_failed[failed][situation] += 1
             for failed, situations in by_failed.items():
-                yield CellTask(bounds, self._variant, failed, situations, self.budget.remaining_limits())
+                limits = self.budget.remaining_limits()
+                yield CellTask(bounds, self._variant, failed, situations, limits, verifies_symmetry)
 
     def _note(self, text: str) -> None:
         if self._progress:

@@ -14,9 +14,11 @@ from raftimpl.core.types import (
     Apply,
     ClientRequest,
     Receive,
+    RequestVote,
     Role,
     Send,
     ServerState,
+    Step,
 )
 from raftproof import System, always_step, check
 from raftproof.budget import Budget
@@ -194,6 +196,39 @@ def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type
 
 
 @pytest.mark.thorough
+class FirstIsStubbornLater(Raft):
+    """One server ignores better candidates, but only in terms that the run before the failures never reaches."""
+
+    stubborn = 0
+
+    def handle_request_vote(self, state: ServerState, candidate: int, request: RequestVote) -> Step:
+        if state.id == self.stubborn and request.term > 2 and state.log.last_index < request.last_log_index:
+            return Step(state)
+        return super().handle_request_vote(state, candidate, request)
+
+
+class SecondIsStubbornLater(FirstIsStubbornLater):
+    stubborn = 1
+
+
+@pytest.mark.parametrize("variant", [FirstIsStubbornLater, SecondIsStubbornLater])
+def test_symmetry_hides_no_server_that_differs_only_after_the_failure(variant: type[Raft]) -> None:
+    assert explore_failures([2], variant, runs={2: Bounds(servers=2, terms=2, writes=0)}).wrong_cells
+
+
+class AlwaysVotesForTheFirst(Raft):
+    def handle_request_vote(self, state: ServerState, candidate: int, request: RequestVote) -> Step:
+        if candidate == 0:
+            request = structs.replace(request, last_log_term=request.term + 1)
+        return super().handle_request_vote(state, candidate, request)
+
+
+@pytest.mark.thorough
+def test_rules_that_are_unsafe_and_asymmetric_get_a_verdict() -> None:
+    table = explore_failures([3], AlwaysVotesForTheFirst, runs={3: Bounds(servers=3, terms=2, writes=0)})
+    assert table.verdict == "violated"
+
+
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)

@@ -12,8 +12,10 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
 from raftproof.engine import Counterexample
+from raftproof.engine.audit.orbits import Call, Orbits
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
+from raftproof.engine.symmetry import Symmetry
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import (
@@ -135,6 +137,18 @@ class Continuations:
                     self._tick()
         self.hopeless |= visited
         return None
+
+    def verify_symmetry(self, symmetry: Symmetry) -> None:
+        """Raise AsymmetryError unless the searches so far would have had the same answers with renamed servers."""
+        orbits = Orbits(self._semantics, symmetry)
+        orbits.verify_inputs(self._of_survivors(self._semantics.cached_inputs))
+        orbits.verify_steps(self._of_survivors(self._semantics.cached_steps))
+
+    def _of_survivors(self, calls: Iterable[Call]) -> Iterator[Call]:
+        for _, node, *input in calls:
+            self._tick()
+            if node is not FAILED:
+                yield node.server.id, node, *input
 
     def _successors(self, state: GlobalState) -> Iterator[Successor]:
         """Yield the successors of a state, the likeliest to reach the goal first.
