@@ -8,12 +8,12 @@ search starts from the beginning. All but the last are plain Python, so most che
 | variables mode                    | `shared_variables`                | never                                  |
 | abstraction mode, with the key    | `may_merge_states`, and a key     | at an alarm that no walk can confirm   |
 | reference mode                    | anything                          | after `MAX_REFERENCE_EVENTS` (*)       |
-| abstraction mode, only networks   | `may_merge_states`, two processes | at an alarm that no walk can confirm   |
+| abstraction mode, only networks   | `may_merge_states`, two processes | at such an alarm, or if too large (**) |
 | bfs mode                          | a single initial state            | never                                  |
 
 (*) It also gives up at the limits on states and depth, because the later searches may finish within them.
 
-The second search in abstraction mode merges only states that differ in nothing but their messages.
+(**) After `MAX_MERGED_EVENTS`. This search merges only states that differ in nothing but their messages.
 
 The order depends neither on elapsed time nor on cached machine code, so a check has the same result on every machine.
 """
@@ -37,6 +37,13 @@ MAX_REFERENCE_EVENTS = 50_000
 
 These events take about as long as loading the machine code of bfs mode. The limit does not count states, because on a
 duplicating network a single state may have thousands of deliveries.
+"""
+
+MAX_MERGED_EVENTS = 500_000
+"""The search that merges only networks gives up after this many transitions, unless the user has chosen its mode.
+
+Merging may gain nothing, and then bfs mode is much faster. Merging may even make a finite model infinite: a counter can
+run away in a merged network, whose messages never occur together in reality.
 """
 
 
@@ -78,7 +85,7 @@ def attempts_for(
     attempts.append(SearchAttempt("reference", system, replace(options, max_events=MAX_REFERENCE_EVENTS)))
     # A single process rarely has messages, and then there is nothing to merge.
     if may_merge and (has_key or (mode is None and len(system.processes) > 1)):
-        finest = replace(options, merges_only_networks=True)
+        finest = replace(options, merges_only_networks=True, max_events=None if mode else MAX_MERGED_EVENTS)
         attempts.append(SearchAttempt("abstraction", replace(system, clock=None), finest))
     return [*attempts, SearchAttempt("bfs", system, options)]
 

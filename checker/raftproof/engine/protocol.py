@@ -32,7 +32,10 @@ class SearchOptions:
     """The number of threads; None is one per core."""
 
     max_events: int | None = None
-    """Makes reference mode a first attempt: it gives up after this many events, and at a limit of states or depth."""
+    """A search in plain Python gives up after this many events, so that the next search can take over.
+
+    Reference mode then also gives up at a limit of states or depth.
+    """
 
     merges_only_networks: bool = False
     """Makes abstraction mode keep different process states apart, even if they have the same abstraction key."""

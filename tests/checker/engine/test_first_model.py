@@ -137,10 +137,11 @@ def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> N
     assert check(system, [], mode=mode).verdict == "holds"
 
 
-def test_endless_replies_end_an_abstraction_search(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.engine.abstraction.states.MAX_EXCHANGES", 200)
-    process = Mine(lambda state, input: Step(0, [Send(0, input.message + 1)]), Step(0, [Send(0, 0)]), ())
-    assert "bound your resends" in check(alone(process), [], mode="abstraction").limit.text
+def test_a_long_chain_of_replies_is_left_to_the_next_search(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.engine.abstraction.states.MAX_EXCHANGES", 20)
+    process = Mine(lambda state, input: Step(0, [Send(0, min(input.message + 1, 30))]), Step(0, [Send(0, 0)]), ())
+    result = check(alone(process), [], mode="abstraction")
+    assert (result.verdict, result.mode) == ("holds", "reference")
 
 
 @pytest.mark.thorough

@@ -61,6 +61,35 @@ def test_the_default_mode(system: System, properties: Any, small: Mode, large: M
         assert check(system, properties, mode="reference").mode == "reference"
 
 
+class CountsChanges:
+    """Only one of the two outcomes is ever announced, but a merged network contains both."""
+
+    def initial(self, pid: int) -> Any:
+        return (None, 0) if pid else "open"
+
+    def inputs(self, state: Any) -> list[str]:
+        return ["commit", "abort"] if state == "open" else []
+
+    def step(self, state: Any, input: Any) -> Step | None:
+        if state == "open":
+            return Step("done", [Send(1, input)])
+        outcome, changes = state
+        return None if input.message == outcome else Step((input.message, changes + 1))
+
+
+def test_a_finite_model_that_merging_makes_infinite_is_left_to_bfs_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(modes, "MAX_REFERENCE_EVENTS", 1)
+    monkeypatch.setattr(modes, "MAX_MERGED_EVENTS", 100)
+    result = check(System([CountsChanges(), CountsChanges()]), [], max_states=10_000)
+    assert (result.verdict, result.mode) == ("holds", "bfs")
+
+
+@pytest.mark.parametrize("mode", PROCESS_MODES)
+def test_a_violation_at_the_depth_limit_is_found(mode: Mode) -> None:
+    result = check(TWO_CLOCKS, [always("Early", lambda hour: hour < 4)], mode=mode, max_depth=4)
+    assert result.counterexample.length == 4
+
+
 @settings(max_examples=cases(300))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.integers(1, 40))
 def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: Any, events: int) -> None:

@@ -65,7 +65,7 @@ MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
     "in plain Python. `variables` is BFS for your own TLA+-style models. `abstraction` merges similar states. It is "
-    "faster and misses no violation, but needs --network duplicating. [default: the fastest mode that applies]",
+    "faster and misses no violation, but needs --network duplicating. [default: chosen by the model and its size]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(

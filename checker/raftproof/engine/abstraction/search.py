@@ -53,6 +53,7 @@ class AbstractionSearch:
 
         self._system = system
         self._confirming_systems = options.confirming_systems or (system,)
+        self._max_events = options.max_events
         self._ticks = 0
         self._abstract_monitor = Monitor(properties)  # may record unreachable witnesses, unlike `self.monitor`
         self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
@@ -72,8 +73,6 @@ class AbstractionSearch:
         except (LimitError, MemoryError, AsymmetryError):
             raise
         except OverflowError as error:
-            if self._merges_only_networks:  # the process states are nearly exact, so no other search would end either
-                raise LimitError(Limit(LimitKind.GROWING_NETWORK, f"{error}: bound your resends")) from error
             self.inconclusive_reason = self.inconclusive_reason or str(error) or describe(error)
         except Exception as error:  # a model need not be prepared for unreachable states
             self.inconclusive_reason = self.inconclusive_reason or f"an abstract state causes {describe(error)}"
@@ -149,6 +148,8 @@ class AbstractionSearch:
         current = self._rounds[-1]
         while current.grown:
             if self.depth == self.limits.max_depth:
+                for name in current.grown:  # these states are within the limit, although their successors are not
+                    self._evaluate(name, current.states[name])
                 raise LimitError(Limit.at(LimitKind.DEPTH, self.depth))
             for name in list(current.grown):
                 del current.grown[name]
@@ -156,6 +157,8 @@ class AbstractionSearch:
                 self._expand(current, name)
                 if self.limits.max_states and self.states > self.limits.max_states:
                     raise LimitError(Limit.at(LimitKind.STATES, self.limits.max_states))
+                if self._max_events and self.transitions > self._max_events:
+                    raise OverflowError("merging has left too many states for plain Python")
             if current.grown:
                 self.depth += 1
             else:
