@@ -157,13 +157,14 @@ def test_servers_that_let_a_timeout_pass_are_live(capsys: Capture) -> None:
 
 
 @pytest.mark.usefixtures("few_continuations")
-def test_the_suite_follows_up_a_known_deviation_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.raft.suite.runs.WAVE_ENDS", (1,))
     small = Exploration("small", Bounds(servers=2, terms=1, writes=0))
-    first, second = (
-        result for _, result in run_suite([small, small], Tasks(), "different:FollowersCommitAndReadsWait")
-    )
-    assert (first.verdict, second.deviation) == ("deviates", None)
+    larger = Exploration("larger", Bounds(servers=3, terms=1, writes=0))
+    running = run_suite([small, small, larger], Tasks(), "different:FollowersCommitAndReadsWait")
+    first, second, third = (result for _, result in running)
+    assert (first.verdict, second.deviation, second.warning) == ("deviates", None, "known deviations were ignored")
+    assert third.verdict == "deviates"
     assert "Refines the Specification" not in [checked.name for checked in second.properties]
 
 

@@ -99,7 +99,8 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
         rows += row("note", "for liveness checks, cut links heal and any server may campaign")
     if not results.overall.complete:
-        held = [part.name for part, result in finished if without_difference_property(result).conclusion.is_positive]
+        plain = [(part, without_difference_property(result)) for part, result in finished if not result.warning]
+        held = [part.name for part, result in plain if result.conclusion.is_positive]
         rows += wrapped_list(held, ",", row_prefix("hold"))
     return rows
 
@@ -116,6 +117,8 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     lines = [verdict_line(exploration, result)]
     if result.counts and not result.counterexample:
         lines += wrapped(recovery_summary(SurveyCounts(**result.counts)), "      ")
+    if result.warning and not result.counterexample:
+        lines += wrapped(sentence(result.warning), "      ")
     for narrowing in result.narrowings:
         lines += wrapped(sentence(str(narrowing)), "      ")
     return "\n".join(lines)

@@ -1,6 +1,7 @@
 """The stages that every check of Raft goes through, from its bounds to its verdict.
 
-`raftproof check`, the suite, `raftproof mutants`, `raftproof fault-tolerance` and `check_raft` all take this route.
+`raftproof check`, the suite, `raftproof mutants` and `check_raft` all take this route. So does the safety check of each
+row of `raftproof fault-tolerance`, whose cells then need a list of all states, which no check provides.
 Each stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
@@ -72,6 +73,8 @@ LARGE_SIZE = 24
 Each case starts a process and repeats the states that it shares with others, so dividing a smaller search gains
 nothing.
 """
+
+IGNORED_DEVIATIONS = "known deviations were ignored"
 
 ShowProgress = Callable[[SearchProgress], None]
 
@@ -349,7 +352,8 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
     if is_deviation(result.counterexample) and len(invariants) > 1:
         result = replace(follow_deviation(problem, case, options, result, budget), seconds=budget.seconds)
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
-        result = replace(result, properties=tuple(checked for checked in result.properties if checked.name != NAME))
+        others = tuple(checked for checked in result.properties if checked.name != NAME)
+        result = replace(result, properties=others, warning=None if result.counterexample else IGNORED_DEVIATIONS)
     found = result.counterexample or result.deviation
     if problem.tour and found:  # report the counts that the counterexample needs, not those of the whole tour
         bounds = tightened(Bounds.from_dict(result.bounds), variant_named(problem.variant), found.events)

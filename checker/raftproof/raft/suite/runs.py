@@ -28,7 +28,7 @@ GRACE_S = 5
 
 MAX_ALARM_S = 10**8
 
-WAVE_ENDS = (2, 10)
+WAVE_ENDS = (2, 10, 40)
 """For changed rules, the suite waits for this many explorations, so that the later ones can skip their deviations.
 
 Fixed waves keep the result independent of which worker is faster.
@@ -86,7 +86,7 @@ def run_suite(
     ends = (*WAVE_ENDS, len(suite)) if variant else (len(suite),)
     for start, end in pairwise((0, *ends)):
         awaited = set(range(start, min(end, len(suite))))
-        known = tuple(sorted(run.deviations))
+        known = frozenset(run.deviations)
         waiting = (
             SuiteTask(position, run.problem_of(suite[position], known), budget.remaining_limits())
             for position in sorted(awaited)
@@ -96,7 +96,7 @@ def run_suite(
         for task, found in tasks.completed(run_task, waiting, width, in_new_process):
             result = with_given_time_limit(found, limits)
             if task.position in awaited:
-                run.learn_from(result)
+                run.learn_from(suite[task.position], result)
                 yield suite[task.position], result
             awaited.discard(task.position)
             if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
@@ -125,12 +125,22 @@ def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result
     return result
 
 
+class KnownDeviation(NamedTuple):
+    """A kind of forbidden step, and the size of a cluster in which its continuations have violated nothing.
+
+    Continuations never change that size, and a wrong quorum may be harmless with four servers but not with six.
+    """
+
+    kind: str
+    servers: int
+
+
 @dataclass
 class SuiteRun:
     """Turns explorations into checks, and spares them the work that earlier ones have done.
 
     Attributes:
-        deviations: The kinds of forbidden steps whose continuations were tried without finding a violation.
+        deviations: The deviations that need not be followed up again.
         has_differed: Whether a step of the changed rules has differed from ours, so that the suite is not vacuous.
         arcs: The parts of the rules that have run.
         has_gaps: Whether some part has not. Measuring that executes each step a second time, under a tracer.
@@ -140,25 +150,26 @@ class SuiteRun:
     only: Collection[str]
     mode: Mode | None
     symmetry: bool
-    deviations: set[str] = field(default_factory=set)
+    deviations: set[KnownDeviation] = field(default_factory=set)
     has_differed: bool = False
     arcs: set[Arc] = field(default_factory=set)
     has_gaps: bool = True
 
-    def problem_of(self, part: Exploration, known_deviations: tuple[str, ...]) -> RaftCheck:
+    def problem_of(self, part: Exploration, known: Collection[KnownDeviation]) -> RaftCheck:
         names = tuple(name for name in part.properties if name in self.only or not self.only)
-        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": known_deviations}
+        kinds = tuple(sorted(each.kind for each in known if each.servers == part.bounds.servers))
+        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": kinds}
         if part.seeds:  # they cannot make up for changed rules that no exploration has executed
             return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
         names += (*part.must_reach, DIFFERS) if self.variant and not self.has_differed else part.must_reach
         problem = RaftCheck(part.bounds, self.variant, names, self.mode, self.symmetry, **common)
         return replace(problem, traces_code=self.has_gaps, tour=part.tour, fallback=part.fallback)
 
-    def learn_from(self, result: Result | None) -> None:
+    def learn_from(self, part: Exploration, result: Result | None) -> None:
         if result is None:
             return
         if result.deviation:
-            self.deviations.add(kind_of_deviation(result.deviation.explanation))
+            self.deviations.add(KnownDeviation(kind_of_deviation(result.deviation.explanation), part.bounds.servers))
         self.has_differed |= any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties)
         if self.has_gaps and not result.arcs <= self.arcs:
             self.arcs |= result.arcs
