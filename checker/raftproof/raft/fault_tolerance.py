@@ -363,7 +363,8 @@ class RowBuilder:
         return self.budget.remaining_limits().max_seconds
 
     def _system(self, bounds: Bounds) -> System:
-        return raft_system(bounds, variant_named(self._variant), NonRaisingServer)
+        system = raft_system(bounds, variant_named(self._variant), NonRaisingServer)
+        return replace(system, audit=needs_full_audit(self._changed_rules))
 
     def _run(self, bounds: Bounds, symmetry: bool) -> AbstractionSearch:
         """Explore the run before the failures."""

@@ -15,6 +15,7 @@ from raftimpl.core.types import (
     ClientRequest,
     Receive,
     RequestVote,
+    RequestVoteResponse,
     Role,
     Send,
     ServerState,
@@ -27,9 +28,10 @@ from raftproof.cli.main import main
 from raftproof.engine import Counterexample
 from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.symmetry import AsymmetryError
 from raftproof.model import Deliver
 from raftproof.raft import Bounds, raft_system
-from raftproof.raft.fault_tolerance import FailureTable, explore_failures, runs_with_changes
+from raftproof.raft.fault_tolerance import RUNS, FailureTable, RowBuilder, explore_failures, runs_with_changes
 from raftproof.raft.liveness.survivors import (
     FAILED,
     NEW_WRITE,
@@ -50,7 +52,7 @@ from raftproof.raft.mutants import (
     PreVoteKeepsTerm,
     StaysWithDeadLeader,
 )
-from raftproof.tasks import tasks_on
+from raftproof.tasks import Tasks, tasks_on
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 from tests.support.exact import reachable_vectors
@@ -214,6 +216,22 @@ class SecondIsStubbornLater(FirstIsStubbornLater):
 @pytest.mark.parametrize("variant", [FirstIsStubbornLater, SecondIsStubbornLater])
 def test_symmetry_hides_no_server_that_differs_only_after_the_failure(variant: type[Raft]) -> None:
     assert explore_failures([2], variant, runs={2: Bounds(servers=2, terms=2, writes=0)}).wrong_cells
+
+
+class SinglesOutThree(Raft):
+    """No exchange of two servers turns an explored step into this one."""
+
+    def step(self, state: ServerState, input: Any) -> Step:
+        is_late_vote = input == Receive(2, RequestVoteResponse(1, True))
+        if is_late_vote and (state.id, state.voted_for, state.leader_id) == (0, 0, 1):
+            return Step(structs.replace(state, leader_id=None))
+        return super().step(state, input)
+
+
+@pytest.mark.thorough
+def test_the_run_of_five_servers_is_audited_under_all_permutations() -> None:
+    with pytest.raises(AsymmetryError):
+        RowBuilder(SinglesOutThree, None, None, Tasks())._run(RUNS[5], symmetry=True)
 
 
 class AlwaysVotesForTheFirst(Raft):
