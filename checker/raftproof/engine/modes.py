@@ -13,7 +13,7 @@ search starts from the beginning. All but the last are plain Python, so most che
 
 (*) It also gives up at the limits on states and depth, because the later searches may finish within them.
 
-(**) After `MAX_MERGED_EVENTS`. This search merges only states that differ in nothing but their messages.
+(**) After `MAX_MERGED_EVENTS`, or at a great depth. It merges only states that differ in nothing but their messages.
 
 The order depends neither on elapsed time nor on cached machine code, so a check has the same result on every machine.
 """

@@ -77,10 +77,11 @@ class CountsChanges:
         return None if input.message == outcome else Step((input.message, changes + 1))
 
 
-def test_a_finite_model_that_merging_makes_infinite_is_left_to_bfs_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("limit", ["modes.MAX_MERGED_EVENTS", "abstraction.search.MAX_TRIAL_DEPTH"])
+def test_a_model_that_merging_makes_infinite_is_left_to_bfs_mode(limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(modes, "MAX_REFERENCE_EVENTS", 1)
-    monkeypatch.setattr(modes, "MAX_MERGED_EVENTS", 100)
-    result = check(System([CountsChanges(), CountsChanges()]), [], max_states=10_000)
+    monkeypatch.setattr(f"raftproof.engine.{limit}", 100)
+    result = check(System([CountsChanges(), CountsChanges()]), [], max_states=500)
     assert (result.verdict, result.mode) == ("holds", "bfs")
 
 

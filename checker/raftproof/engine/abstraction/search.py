@@ -23,6 +23,9 @@ from raftproof.model import Property, PropertyKind, System, Value
 
 TICKS_PER_BUDGET_CHECK = 256
 
+MAX_TRIAL_DEPTH = 1_000
+"""With `max_events`, the search also gives up at this depth: if a counter is sent, memory grows with its square."""
+
 WALKED_EVENTS_PER_STEP = 100
 MIN_WALKED_EVENTS = 30_000
 MAX_WALKED_EVENTS = 3_000_000
@@ -157,7 +160,7 @@ class AbstractionSearch:
                 self._expand(current, name)
                 if self.limits.max_states and self.states > self.limits.max_states:
                     raise LimitError(Limit.at(LimitKind.STATES, self.limits.max_states))
-                if self._max_events and self.transitions > self._max_events:
+                if self._max_events and (self.transitions > self._max_events or self.depth > MAX_TRIAL_DEPTH):
                     raise OverflowError("merging has left too many states for plain Python")
             if current.grown:
                 self.depth += 1
