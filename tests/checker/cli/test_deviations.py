@@ -13,12 +13,13 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft import Bounds
-from raftproof.raft.check.deviations import kind_of_deviation
+from raftproof.raft.check.deviations import KnownDeviation, kind_of_deviation
 from raftproof.raft.check.route import new_check
 from raftproof.raft.process import has_fixed_members
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.ordering import changed_rules_first
 from raftproof.raft.suite.runs import run_suite
+from raftproof.raft.suite.sampling import SampledCheck
 from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.checker.prove.code import safe_rules
@@ -168,13 +169,25 @@ def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monke
     assert "Refines the Specification" not in [checked.name for checked in second.properties]
 
 
-def test_another_kind_of_deviation_is_not_tolerated() -> None:
+def test_a_deviation_of_another_kind_or_cluster_size_is_not_tolerated() -> None:
     problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
     found = problem.check(()).counterexample
     known = kind_of_deviation(found.explanation)
-    assert replace(problem, known_deviations=("another kind",)).check(()).counterexample == found
-    other = replace(problem, known_deviations=(known,)).check(()).counterexample
+    assert replace(problem, known_deviations=(KnownDeviation("another kind", 2),)).check(()).counterexample == found
+    assert replace(problem, known_deviations=(KnownDeviation(known, 3),)).check(()).counterexample == found
+    other = replace(problem, known_deviations=(KnownDeviation(known, 2),)).check(()).counterexample
     assert kind_of_deviation(other.explanation) != known
+
+
+@pytest.mark.thorough
+def test_sampled_runs_ignore_a_deviation_only_at_its_own_cluster_size() -> None:
+    problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
+    batch = SampledCheck(**vars(problem), seeds=range(50))
+    first = batch.check(())
+    known = KnownDeviation(kind_of_deviation(first.counterexample.explanation), first.bounds["servers"])
+    assert replace(batch, known_deviations=(known,)).check(()).counterexample != first.counterexample
+    elsewhere = known._replace(servers=99)
+    assert replace(batch, known_deviations=(elsewhere,)).check(()).counterexample == first.counterexample
 
 
 def test_the_explorations_that_can_execute_a_changed_rule_come_first() -> None:

@@ -69,6 +69,16 @@ class Consequence(NamedTuple):
     bounds: Bounds
 
 
+class KnownDeviation(NamedTuple):
+    """A kind of forbidden step, and the size of a cluster in which its continuations have violated nothing.
+
+    Continuations never change that size, and a wrong quorum may be harmless with four servers but not with six.
+    """
+
+    kind: str
+    servers: int
+
+
 def is_deviation(found: Counterexample | None) -> bool:
     """Return whether a counterexample ends in a forbidden step, and shows no more than that."""
     return found is not None and found.violated == NAME
@@ -79,8 +89,9 @@ def kind_of_deviation(explanation: str | None) -> str:
     return re.sub(r"\[.*\]|\{.*\}|\d+", "", explanation or "")
 
 
-def tolerating(checked: Property, kinds: Collection[str]) -> Property:
-    """Return the refinement without some kinds of deviations. Any other property is returned as it is."""
+def tolerating(checked: Property, known: Collection[KnownDeviation], servers: int) -> Property:
+    """Return the refinement without the deviations known for this cluster size. Other properties stay as they are."""
+    kinds = {each.kind for each in known if each.servers == servers}
     if checked.name != NAME or not kinds:
         return checked
 

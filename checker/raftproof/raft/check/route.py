@@ -52,7 +52,7 @@ from raftproof.errors import UsageError
 from raftproof.model import Network, Property, PropertyKind, System
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.check.cases import CaseConstraint, case_name, smaller_cases
-from raftproof.raft.check.deviations import consequence_of, is_deviation, tightened, tolerating
+from raftproof.raft.check.deviations import KnownDeviation, consequence_of, is_deviation, tightened, tolerating
 from raftproof.raft.check.levels import smaller_levels
 from raftproof.raft.coverage.source import DIFFERS, covered_by, differs_from_raft
 from raftproof.raft.coverage.tours import TOURS
@@ -105,7 +105,7 @@ class RaftCheck:
     traces_code: bool = True
     tour: str | None = None
     fallback: Bounds | None = None
-    known_deviations: tuple[str, ...] = ()
+    known_deviations: tuple[KnownDeviation, ...] = ()
 
     @property
     def goes_by_terms(self) -> bool:
@@ -427,7 +427,7 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
     bounds, rules = problem.bounds, variant_named(problem.variant)
     runs_own_timers = RECOVERY in problem.properties and timers_of(rules) is not Timers
     known = [
-        *(tolerating(checked, problem.known_deviations) for checked in raft_properties(bounds, rules)),
+        *(tolerating(checked, problem.known_deviations, bounds.servers) for checked in raft_properties(bounds, rules)),
         *(checked for checked in on_request(bounds, rules) if checked.name != RECOVERY),
         recovery.as_property(),
         differs_from_raft(bounds, runs_own_timers),

@@ -12,7 +12,7 @@ from raftproof.engine import Mode, Result
 from raftproof.engine.case_split import MIN_CASE_BYTES
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.result import Arc
-from raftproof.raft.check.deviations import kind_of_deviation
+from raftproof.raft.check.deviations import KnownDeviation, kind_of_deviation
 from raftproof.raft.check.route import RaftCheck
 from raftproof.raft.coverage.source import DIFFERS, coverage_of
 from raftproof.raft.rules import code_of, variant_named
@@ -86,7 +86,7 @@ def run_suite(
     ends = (*WAVE_ENDS, len(suite)) if variant else (len(suite),)
     for start, end in pairwise((0, *ends)):
         awaited = set(range(start, min(end, len(suite))))
-        known = frozenset(run.deviations)
+        known = sorted(run.deviations)
         waiting = (
             SuiteTask(position, run.problem_of(suite[position], known), budget.remaining_limits())
             for position in sorted(awaited)
@@ -96,7 +96,7 @@ def run_suite(
         for task, found in tasks.completed(run_task, waiting, width, in_new_process):
             result = with_given_time_limit(found, limits)
             if task.position in awaited:
-                run.learn_from(suite[task.position], result)
+                run.learn_from(result)
                 yield suite[task.position], result
             awaited.discard(task.position)
             if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
@@ -125,16 +125,6 @@ def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result
     return result
 
 
-class KnownDeviation(NamedTuple):
-    """A kind of forbidden step, and the size of a cluster in which its continuations have violated nothing.
-
-    Continuations never change that size, and a wrong quorum may be harmless with four servers but not with six.
-    """
-
-    kind: str
-    servers: int
-
-
 @dataclass
 class SuiteRun:
     """Turns explorations into checks, and spares them the work that earlier ones have done.
@@ -157,19 +147,21 @@ class SuiteRun:
 
     def problem_of(self, part: Exploration, known: Collection[KnownDeviation]) -> RaftCheck:
         names = tuple(name for name in part.properties if name in self.only or not self.only)
-        kinds = tuple(sorted(each.kind for each in known if each.servers == part.bounds.servers))
-        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": kinds}
+        # Each sampled run draws its own size.
+        relevant = tuple(each for each in known if part.seeds or each.servers == part.bounds.servers)
+        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": relevant}
         if part.seeds:  # they cannot make up for changed rules that no exploration has executed
             return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
         names += (*part.must_reach, DIFFERS) if self.variant and not self.has_differed else part.must_reach
         problem = RaftCheck(part.bounds, self.variant, names, self.mode, self.symmetry, **common)
         return replace(problem, traces_code=self.has_gaps, tour=part.tour, fallback=part.fallback)
 
-    def learn_from(self, part: Exploration, result: Result | None) -> None:
+    def learn_from(self, result: Result | None) -> None:
         if result is None:
             return
         if result.deviation:
-            self.deviations.add(KnownDeviation(kind_of_deviation(result.deviation.explanation), part.bounds.servers))
+            kind = kind_of_deviation(result.deviation.explanation)
+            self.deviations.add(KnownDeviation(kind, result.bounds["servers"]))
         self.has_differed |= any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties)
         if self.has_gaps and not result.arcs <= self.arcs:
             self.arcs |= result.arcs

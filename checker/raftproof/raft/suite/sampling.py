@@ -244,7 +244,8 @@ class SampledCheck(RaftCheck):
 
     def _properties_within(self, bounds: Bounds, rules: type[Raft]) -> list[Property]:
         known = (*safety(bounds, rules), liveness_property(bounds, rules))
-        return [tolerating(checked, self.known_deviations) for checked in known if checked.name in self.properties]
+        wanted = (checked for checked in known if checked.name in self.properties)
+        return [tolerating(checked, self.known_deviations, bounds.servers) for checked in wanted]
 
     def _take_run(self, seed: int, rules: type[Raft]) -> SampledRounds:
         rng = Rng(seed)
