@@ -114,6 +114,7 @@ def test_each_row_is_printed_before_the_next_one_begins(
 
 @pytest.mark.thorough
 def test_workers_compute_the_same_row(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(RowBuilder, "_confirm", lambda _, row, cell, symmetry: cell)  # it searches in this process
     [alone] = explore_failures([3], HalfRoundedDown, runs=SMALL).rows
     monkeypatch.setattr("raftproof.raft.fault_tolerance.MIN_PARALLEL_VECTORS", 0)
     monkeypatch.delattr(Continuations, "search")  # so that only a worker can search

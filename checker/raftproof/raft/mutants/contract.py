@@ -31,7 +31,7 @@ class FollowersApplyGarbage(Raft):
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
     Bounds(terms=1, writes=1, compactions=1),
     "atomix #417",
-    invisible=OUTPUTS,
+    "HandleAppendEntries",  # once the follower compacts its log: its own snapshot lacks entries that it has stored
 )
 class SnapshotNotRestored(Raft):
     """An installed snapshot never reaches the state machine."""
