@@ -39,6 +39,11 @@ class OwnMessageAndNoLogCheck(VotesByPriority):
     def is_log_up_to_date(self, request, log):
         return True
 
+class AdoptsTheLeader(Raft):
+    def recognize_leader(self, state, leader):
+        follower = super().recognize_leader(state, leader)
+        return replace(follower, voted_for=leader) if follower.voted_for is None else follower
+
 class NeverReadyForAChange(Raft):
     def may_change(self, state):
         return False
@@ -177,6 +182,14 @@ def test_a_deviation_of_another_kind_or_cluster_size_is_not_tolerated() -> None:
     assert replace(problem, known_deviations=(KnownDeviation(known, 3),)).check(()).counterexample == found
     other = replace(problem, known_deviations=(KnownDeviation(known, 2),)).check(()).counterexample
     assert kind_of_deviation(other.explanation) != known
+
+
+@pytest.mark.thorough
+def test_after_a_deviation_a_false_alarm_about_the_refinement_narrows_no_other_property() -> None:
+    (part,) = (each for each in SUITE if each.name == "late transfer")
+    problem = new_check(part.bounds, "different:AdoptsTheLeader")
+    assert problem.check(()).narrowings
+    assert not replace(problem, known_deviations=(KnownDeviation("another kind", 2),)).check(()).narrowings
 
 
 @pytest.mark.thorough

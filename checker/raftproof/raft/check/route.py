@@ -46,7 +46,7 @@ from raftproof.engine.case_split import WHOLE, WORKERS_LOST, Case, CaseSplit
 from raftproof.engine.checking import run_check
 from raftproof.engine.modes import SearchAttempt
 from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.result import blank_result
+from raftproof.engine.result import blank_result, may_be_violated
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.errors import UsageError
 from raftproof.model import Network, Property, PropertyKind, System
@@ -352,6 +352,8 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
     if is_deviation(result.counterexample) and len(invariants) > 1:
         result = replace(follow_deviation(problem, case, options, result, budget), seconds=budget.seconds)
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
+        if any(narrowing.reason == may_be_violated(NAME) for narrowing in result.narrowings):
+            result = search_without_refinement(problem, case, options, budget)  # its false alarm must not narrow others
         others = tuple(checked for checked in result.properties if checked.name != NAME)
         result = replace(result, properties=others, warning=None if result.counterexample else IGNORED_DEVIATIONS)
     found = result.counterexample or result.deviation
@@ -383,13 +385,19 @@ def follow_deviation(problem: RaftCheck, case: Case, options: dict[str, Any], fi
             return replace(
                 first, counterexample=found.counterexample, bounds=found.bounds.to_dict(), properties=properties
             )
-        others = replace(problem, properties=tuple(name for name in problem.properties if name != NAME))
-        result = others.search(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
+        result = search_without_refinement(problem, case, options, budget)
     if result.counterexample:
         return result
-    if result.has_reached(LimitKind.TIME):  # the second search had only the time that was left
-        result = replace(result, limit=Limit.at(LimitKind.TIME, options["max_seconds"]))
     return replace(result, properties=(*result.properties, refinement), deviation=deviation, bounds=bounds.to_dict())
+
+
+def search_without_refinement(problem: RaftCheck, case: Case, options: dict[str, Any], budget: Budget) -> Result:
+    """Search a case a second time, for all other properties, in the time that is left."""
+    others = replace(problem, properties=tuple(name for name in problem.properties if name != NAME))
+    result = others.search(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
+    if result.has_reached(LimitKind.TIME):
+        return replace(result, limit=Limit.at(LimitKind.TIME, options["max_seconds"]))
+    return result
 
 
 # 4. Symmetry
