@@ -16,6 +16,9 @@ from raftproof.engine import MODES
 
 RUNS = 5
 
+MAX_SECONDS = 15
+"""Some examples are too large for the exact modes, whose cells then stay empty."""
+
 CHOICES = {"default": [], **{mode: ["--mode", mode] for mode in MODES if mode != "variables"}}
 
 
@@ -25,9 +28,12 @@ def command(example: Path, choice: str) -> list[str]:
 
 
 def applies(example: Path, choice: str) -> bool:
-    """Return whether the choice is accepted. The check that this runs also fills the caches."""
-    errors = subprocess.run(command(example, choice), capture_output=True, text=True, check=False).stderr
-    return not errors.startswith((f"raftproof: {choice} mode needs ", f"raftproof: {choice} mode cannot decide "))
+    """Return whether the choice is accepted, and finishes in time. The check that this runs also fills the caches."""
+    limited = [*command(example, choice), "--max-seconds", str(MAX_SECONDS)]
+    done = subprocess.run(limited, capture_output=True, text=True, check=False)
+    if "\nINCONCLUSIVE" in done.stdout:
+        return False
+    return not done.stderr.startswith((f"raftproof: {choice} mode needs ", f"raftproof: {choice} mode cannot decide "))
 
 
 def measure(example: Path, choice: str) -> float:
