@@ -253,7 +253,8 @@ def search_situations(task: CellTask) -> tuple[Cell, int]:
             lengths[situation] = found.length if found else 0
             examples.setdefault(found is not None, CellExample(situation, found))
         if task.verifies_symmetry:
-            continuations.verify_symmetry(Symmetry(raft_system(task.bounds, variant_named(task.variant)), True))
+            system = raft_system(task.bounds, variant_named(task.variant))
+            continuations.verify_symmetry(Symmetry(system, wanted=True))
     cell = Cell(
         failures=len(task.failed),
         situations=task.situations.total(),
@@ -331,14 +332,14 @@ class RowBuilder:
             parts[part.failures].append(part)
             hopeless += visited
         cells = tuple(merge_cells(parts[failures]) for failures in sorted(parts))
-        row = FailureRow(bounds, run.states, len(reached), hopeless, 0, cells)
+        row = FailureRow(bounds, run.states, len(reached), hopeless, seconds=0, cells=cells)
         return replace(row, cells=tuple(self._confirm(row, cell, symmetry) for cell in cells))
 
     def _check_safety(self, bounds: Bounds) -> Result:
         """Check the safety of the run before the failures, in the same way as `raftproof check` does."""
         names = tuple(checked.name for checked in STATE_INVARIANTS)
         variant = self._changed_rules
-        problem = RaftCheck(bounds, variant, names, None, True, code_of(variant), traces_code=False)
+        problem = RaftCheck(bounds, variant, names, mode=None, symmetry=True, code=code_of(variant), traces_code=False)
         result = problem.check(WHOLE, max_seconds=self._seconds_left, progress=self._progress)
         if result.verdict == "inconclusive":
             require_time(self.budget)

@@ -127,7 +127,8 @@ def require_finished(result: Result) -> Result:
 def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None) -> Result:
     """Check a mutant within its bounds, for one property or for all, in the same way as `raftproof check` does."""
     names = (only,) if only else tuple(checked.name for checked in raft_properties(mutant.bounds, mutant.variant))
-    problem = RaftCheck(mutant.bounds, mutant.variant, names, None, True, code_of(mutant.variant), traces_code=False)
+    code = code_of(mutant.variant)
+    problem = RaftCheck(mutant.bounds, mutant.variant, names, mode=None, symmetry=True, code=code, traces_code=False)
     return problem.check(WHOLE, workers=workers)
 
 
