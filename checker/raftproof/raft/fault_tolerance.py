@@ -236,7 +236,7 @@ class CellTask(NamedTuple):
     situations: Counter[Situation]
     limits: SearchLimits
     verifies_symmetry: bool
-    """Each situation stands for its permutations, but the survivors take steps that the run before has not verified."""
+    """Whether to verify that the steps of the survivors are symmetric. The run before the failures never takes them."""
 
 
 def search_situations(task: CellTask) -> tuple[Cell, int]:

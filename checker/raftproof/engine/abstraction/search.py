@@ -24,7 +24,10 @@ from raftproof.model import Property, PropertyKind, System, Value
 TICKS_PER_BUDGET_CHECK = 256
 
 MAX_TRIAL_DEPTH = 1_000
-"""With `max_events`, the search also gives up at this depth: if a counter is sent, memory grows with its square."""
+"""A search that has `max_events` also gives up at this depth.
+
+If a runaway counter appears in messages, every state holds a longer network, and memory runs out before `max_events`.
+"""
 
 WALKED_EVENTS_PER_STEP = 100
 MIN_WALKED_EVENTS = 30_000

@@ -1,7 +1,8 @@
 """The stages that every check of Raft goes through, from its bounds to its verdict.
 
 `raftproof check`, the suite, `raftproof mutants` and `check_raft` all take this route. So does the safety check of each
-row of `raftproof fault-tolerance`, whose cells then need a list of all states, which no check provides.
+row of `raftproof fault-tolerance`, although its cells list their states with the engine directly.
+
 Each stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
@@ -353,7 +354,8 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
         result = replace(follow_deviation(problem, case, options, result, budget), seconds=budget.seconds)
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
         if any(narrowing.reason == may_be_violated(NAME) for narrowing in result.narrowings):
-            result = search_without_refinement(problem, case, options, budget)  # its false alarm must not narrow others
+            # A false alarm about the refinement has reduced the bounds for all properties. The others can do better.
+            result = search_without_refinement(problem, case, options, budget)
         others = tuple(checked for checked in result.properties if checked.name != NAME)
         result = replace(result, properties=others, warning=None if result.counterexample else IGNORED_DEVIATIONS)
     found = result.counterexample or result.deviation
