@@ -94,7 +94,8 @@ class Checkpoint:
 
     def load(self, case: Case, memory: int | None) -> Result | None:
         """Return the saved result of a case that was completed or exceeded the same memory limit, or else None."""
-        return self._read(self._file_name(case, None)) or self._read(self._file_name(case, memory))
+        completed = self._read(self._file_name(case, None))
+        return self._read(self._file_name(case, memory)) if completed is None else completed
 
     def _read(self, name: str) -> Result | None:
         if name in self._unsaved or self._directory is None:
@@ -183,10 +184,10 @@ class CaseSplit:
             if found and WHOLE not in results:
                 results = self._shortest_violation(found) or results
         except KeyboardInterrupt:
-            if not any(results.values()):
+            if all(result is None for result in results.values()):
                 raise
             stop = INTERRUPTED
-        if not any(results.values()):
+        if all(result is None for result in results.values()):
             raise WorkerLostError(f"the exploration ran {stop}")
         return combined([results[case] for case in sorted(results)], stop, self._budget.seconds)
 
@@ -200,7 +201,8 @@ class CaseSplit:
         results: Results = {WHOLE: None}
         for _ in self._explore(results, found.length):
             pass
-        return results if any(result and result.counterexample for result in results.values()) else None
+        is_violated = any(result is not None and result.counterexample for result in results.values())
+        return results if is_violated else None
 
     def _explore(self, results: Results, max_depth: int | None = None) -> Iterator[Result]:
         """Explore the cases in `results`, and store and yield the result of each.
@@ -213,7 +215,7 @@ class CaseSplit:
             width, memory = self._share_memory(min(max_width, len(cases)))
             for case, result in self._run_all(cases, width, memory, max_depth):
                 results[case] = result
-                if result:
+                if result is not None:
                     yield result
                     is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(case)
                     if is_hopeless or result.has_reached(LimitKind.TIME):
@@ -262,18 +264,18 @@ class CaseSplit:
             return CaseTask(self._problem, case, limits, threads)
 
         loaded = {case: self._checkpoint.load(case, memory) for case in cases}
-        saved = {case: result for case, result in loaded.items() if result}
+        saved = {case: result for case, result in loaded.items() if result is not None}
         if saved:
             self._note(f"{len(saved)} of {len(cases)} cases were already explored")
         yield from saved.items()
         # A task is made only when it starts, so that it gets the time that is left then.
         tasks = (task_of(case) for case in cases if case not in saved)
         for done, (task, result) in enumerate(self._tasks.completed(run_task, tasks, width), len(saved) + 1):
-            if result:
+            if result is not None:
                 self._checkpoint.save(task.case, memory, result)
             name = self._problem.name(task.case)
             self._note(f"case {done} of {len(cases)} ({name}): {outcome_text(result)}")
-            if result and result.has_reached(LimitKind.TIME):
+            if result is not None and result.has_reached(LimitKind.TIME):
                 result = replace(result, limit=Limit.at(LimitKind.TIME, self._limits.max_seconds))
             yield task.case, result
 
@@ -292,7 +294,7 @@ def outcome_text(result: Result | None) -> str:
 
 def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: str = "cases") -> Result:
     """Merge the results of all cases into one result. If some cases have no result, `stop` gives the reason."""
-    results = [result for result in cases if result]
+    results = [result for result in cases if result is not None]
     if len(cases) == 1:
         return replace(results[0], seconds=seconds)
     main = min(results, key=precedence)  # supplies the fields that are not merged below

@@ -246,7 +246,9 @@ class HistoryJudge:
         model = blank.model
         history = with_stale_reads_moved(blank.history, model)
         blank = replace(blank, history=history)
-        judgement = self._check_with_watches(blank) or self._check_operations(blank, shrink)
+        judgement = self._check_with_watches(blank)
+        if judgement is None:
+            judgement = self._check_operations(blank, shrink)
         if judgement.is_accepted:
             reason = model.lacks_evidence(history, judgement.consistency)
             if reason:

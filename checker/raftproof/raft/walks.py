@@ -90,17 +90,18 @@ class RaftWalks:
         total: Simulation | None = None
         try:
             for result in chain(here, tasks.map(walk, seeds)):
-                if total and result.verdict == "inconclusive" and result.limit != INTERRUPTED:
+                if total is not None and result.verdict == "inconclusive" and result.limit != INTERRUPTED:
                     total = replace(total, limit=result.limit)  # the time was up before its first step
                 else:
-                    total = joined(total, result) if total else result
+                    total = result if total is None else joined(total, result)
                 out_of_time = budget.limit_reached(total.steps, total.changes, 0, walks - total.walks)
                 if total.limit and total.limit != INTERRUPTED:  # the walk knows only the time that was left for it
                     total = replace(total, limit=out_of_time or total.limit)
                 if total.limit or total.verdict != "not violated":
                     break
         except KeyboardInterrupt:
-            total = total or self.walk(deadline=0, seed=seed)  # no walk has ended, so report one without steps
+            if total is None:  # no walk has ended, so report one without steps
+                total = self.walk(deadline=0, seed=seed)
             total = replace(total, limit=INTERRUPTED)
         assert total is not None
         return replace(total, seconds=budget.seconds)

@@ -58,11 +58,11 @@ def plan_picture(result: PlanResult, weaker: PlanResult | None = None) -> str:
     If `result` has no plan, `weaker` may contain plans with a weaker guarantee, which are then drawn instead.
     """
     warning = describe_open_conditions(result.conclusion)
-    if weaker:
+    if weaker is not None:
         warning += " The plans below are for a weaker requirement than the one that was asked for."
     elif result.plan and result.verdict == "refuted":
         warning = "REFUTED: etcd refuses every safe plan, including the plan below."
-    shown = weaker or result
+    shown = result if weaker is None else weaker
     panels = []
     for plan in shown.plans:
         if plan.flaw:

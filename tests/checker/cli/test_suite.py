@@ -320,7 +320,7 @@ def test_coverage_is_measured_until_it_has_no_gap(
 ) -> None:
     monkeypatch.setattr("raftproof.raft.suite.runs.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
     tiny = Exploration("tiny", Bounds(servers=1, terms=1, writes=0))
-    assert [bool(result and result.arcs) for _, result in run_suite([tiny, tiny], Tasks())] == measured
+    assert [result is not None and bool(result.arcs) for _, result in run_suite([tiny, tiny], Tasks())] == measured
 
 
 FOUND_BY_TOUR = {

@@ -57,7 +57,7 @@ class SuitePrinter:
         self._write("\n".join(wrapped(f"Exploring {listed(parts)}{legend}:")) + "\n")
 
     def add(self, exploration: Exploration, result: Result | None) -> None:
-        is_plain = result and without_difference_property(result).conclusion.is_positive
+        is_plain = result is not None and without_difference_property(result).conclusion.is_positive
         if self._has_line_for_each or not is_plain:
             self.end_line()
             self._finished += 1
@@ -77,7 +77,7 @@ class SuitePrinter:
 
 def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str | None) -> list[str]:
     """Return the rows that summarize the bounds of the explorations that have a result."""
-    finished = [(part, result) for part in suite if (result := results.by_name[part.name])]
+    finished = [(part, result) for part in suite if (result := results.by_name[part.name]) is not None]
     # An exploration that could not go term by term has used its smaller, restricted bounds.
     explored = [(part if result.by_rounds else part.restricted()) for part, result in finished]
     exhaustive = [part for part in explored if part.is_exhaustive]
@@ -107,7 +107,11 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
 
 def first_narrowed(suite: Sequence[Exploration], results: SuiteResults) -> Exploration | None:
     """Return the first exploration that was decided only within smaller bounds."""
-    return next((part for part in suite if (result := results.by_name[part.name]) and result.narrowings), None)
+    for part in suite:
+        result = results.by_name[part.name]
+        if result is not None and result.narrowings:
+            return part
+    return None
 
 
 def exploration_line(exploration: Exploration, result: Result | None) -> str:
@@ -153,7 +157,7 @@ def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
     documents = []
     for name, result in results.by_name.items():
         document = None
-        if result:
+        if result is not None:
             document = result_document(without_difference_property(result), RaftLabels())
             checked = [each.name for each in result.properties]
             if result.bounds and (lifted := lifted_restrictions(Bounds.from_dict(result.bounds), checked)):

@@ -256,12 +256,12 @@ def run_levels(
     for problem in plan:
         previous = levels[-1].result if levels else None
         is_last = problem is plan[-1]
-        if previous and (previous.deviation or previous.limit) and not is_last:
+        if previous is not None and (previous.deviation or previous.limit) and not is_last:
             continue  # no larger level can hold, so all that remains is to search the full bounds for a violation
         explore = partial(run_cases, problem, resources, observer, is_last)
         earlier_states = sum(level.result.states for level in levels)
         result = within_remaining_limits(explore, problem.bounds, resources.limits, budget, earlier_states)
-        if previous and previous.deviation and not (result.counterexample or result.deviation):
+        if previous is not None and previous.deviation and not (result.counterexample or result.deviation):
             bounds = bounds_containing(previous.deviation, problem)
             result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
         levels.append(LevelResult(problem.bounds, result))

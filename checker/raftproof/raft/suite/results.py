@@ -39,14 +39,14 @@ def collect_results(
             by_name[exploration.name] = result
             on_result(exploration, result)
     except KeyboardInterrupt:
-        if not any(by_name.values()):
+        if all(result is None for result in by_name.values()):
             raise
         reason_for_gaps = INTERRUPTED
-    if not any(by_name.values()):
+    if all(result is None for result in by_name.values()):
         raise WorkerLostError(f"the check ran {reason_for_gaps}")
     for exploration in suite:
         result = by_name[exploration.name]
-        if result and result.counterexample:
+        if result is not None and result.counterexample:
             return SuiteResults(by_name, result)
     total = combined(list(by_name.values()), reason_for_gaps, time.monotonic() - started, "explorations")
     bounds = total.bounds if total.deviation else {}

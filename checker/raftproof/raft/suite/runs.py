@@ -100,7 +100,7 @@ def run_suite(
                 run.learn_from(result)
                 yield suite[task.position], result
             awaited.discard(task.position)
-            if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
+            if result is not None and (result.counterexample or result.has_reached(LimitKind.TIME)):
                 awaited -= set(range(task.position, end))
                 is_over = True
             if not awaited:
@@ -121,7 +121,7 @@ def share_limits(limits: SearchLimits, tasks: Tasks, explorations: int) -> tuple
 
 def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result | None:
     """Name the user's time limit in a result. Its task had only the time that was left."""
-    if result and result.has_reached(LimitKind.TIME):
+    if result is not None and result.has_reached(LimitKind.TIME):
         return replace(result, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
     return result
 
