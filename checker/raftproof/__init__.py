@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
 from raftproof.imports import lazy_exports
-from raftproof.verdict import Conclusion, Verdict
+from raftproof.verdict import Conclusion, Verdict, VerificationError
 from raftproof.version import __version__
 
 if TYPE_CHECKING:
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
         SearchProgress,
         Simulation,
         TooManyStatesError,
-        VerificationError,
         check,
         simulate,
         state_graph,

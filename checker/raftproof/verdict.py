@@ -8,11 +8,16 @@ from that conclusion.
 Three things do not count as open conditions, because they are part of the claim: the stated assumptions of a theorem,
 the bounds that were announced or requested, and *gaps*. A gap is something that an input did not exercise, even though
 the whole input was checked.
+
+In Python, the truth of a result follows the exit code; see `HasVerdict`. So code that asks whether there is a result
+must write `result is not None`.
 """
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, replace
-from typing import Any, Literal, final
+from importlib import import_module
+from types import ModuleType
+from typing import TYPE_CHECKING, Any, Literal, final
 
 Verdict = Literal[
     "holds", "proved", "accept", "not violated", "violated", "refuted", "reject", "inconclusive", "vacuous", "deviates"
@@ -40,9 +45,82 @@ POSITIVE: tuple[Verdict, ...] = ("holds", "proved", "accept", "not violated")
 NEGATIVE: tuple[Verdict, ...] = ("violated", "refuted", "reject")
 """The verdicts that rest on a counterexample. They stand even if other parts of the claim remain open."""
 
+EXPLANATIONS = {
+    "vacuous": "no property is violated, but an expected situation never occurred",
+    "deviates": "the specification forbids a step, but no violation was found",
+}
+
+MAX_REPR_LENGTH = 240
+"""pytest cuts the middle out of a longer representation."""
+
+
+class VerificationError(AssertionError):
+    """A result does not confirm its claim. The message is the result's report.
+
+    `assert_holds` raises this error for every verdict but the positive ones. `bool(result)`, and therefore `assert` and
+    `if`, raise it for a result that is inconclusive or vacuous.
+    """
+
+
+class HasVerdict(ABC):
+    """The behaviour that a result shares with its parts, such as the result for one property or theorem.
+
+    - `bool()` is true for a positive verdict, and false for a counterexample or a deviation. An inconclusive or vacuous
+      result is neither, and raises `VerificationError`, so that both `assert result` and `assert not result` fail.
+    - `repr()` shows the verdict's line, because that is what pytest prints for a failed `assert`.
+    - `str()` is the report.
+    """
+
+    if TYPE_CHECKING:  # at run time, a dataclass would take the property for the default value of its field
+
+        @property
+        def verdict(self) -> str: ...
+
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        # `dataclass` replaces an inherited __repr__, but keeps one that is defined in the class itself.
+        cls.__repr__ = HasVerdict.__repr__  # type: ignore[method-assign]
+
+    @property
+    @abstractmethod
+    def headline(self) -> str:
+        """The verdict and its reason in one line, such as "VIOLATED: Leader Completeness, after 8 steps."."""
+
+    @final
+    @property
+    def is_positive(self) -> bool:
+        """Whether the whole claim was established. Unlike `bool()`, this never raises an error."""
+        # "met" is the positive verdict for a `sometimes` property in a simulation.
+        return self.verdict in (*POSITIVE, "met")
+
+    @final
+    def __bool__(self) -> bool:
+        __tracebackhide__ = True
+        if self.is_positive:
+            return True
+        if self.verdict in (*NEGATIVE, "deviates"):
+            return False
+        raise VerificationError(str(self))
+
+    def __repr__(self) -> str:
+        text = f"<{type(self).__name__} {' '.join(self.headline.split())}>"
+        return text if len(text) <= MAX_REPR_LENGTH else f"{text[: MAX_REPR_LENGTH - len('...>')]}...>"
+
+    def __str__(self) -> str:
+        return self.headline
+
+
+def report_module(name: str) -> ModuleType:
+    """Import a module of `raftproof.report`, for a result that is asked to print itself.
+
+    This is the one exception to the layers of imports. A report needs the narrator and the tables, which depend on the
+    results, and which a program that only reads verdicts should not have to load.
+    """
+    return import_module(f"raftproof.report.{name}")
+
 
 @dataclass(frozen=True)
-class Conclusion:
+class Conclusion(HasVerdict):
     """What a check, a proof or a test has concluded about the claim that it was asked to decide.
 
     Attributes:
@@ -71,9 +149,17 @@ class Conclusion:
         return "inconclusive" if self.open_conditions and self.outcome not in NEGATIVE else self.outcome
 
     @property
-    def is_positive(self) -> bool:
-        """Whether the whole claim was established."""
-        return self.verdict in POSITIVE
+    def headline(self) -> str:
+        """The verdict in one line, with the claim or the open conditions."""
+        if self.is_positive:
+            reason = self.claim
+        elif self.verdict in NEGATIVE:
+            reason = f"it is not true that {self.claim}"
+        elif self.verdict == "inconclusive":
+            reason = "; ".join(self.open_conditions) or f"it is unknown whether {self.claim}"
+        else:
+            reason = EXPLANATIONS[self.verdict]
+        return f"{self.verdict.upper()}: {reason}."
 
     @property
     def established(self) -> str:
@@ -94,7 +180,7 @@ class Conclusion:
         }
 
 
-class BaseResult(ABC):
+class BaseResult(HasVerdict):
     """The base class of all results. A subclass defines `conclusion`, and cannot define a verdict of its own."""
 
     def __init_subclass__(cls) -> None:
@@ -112,3 +198,8 @@ class BaseResult(ABC):
     def verdict(self) -> Verdict:
         """The answer in one word. It is never positive while `conclusion.open_conditions` has an entry."""
         return self.conclusion.verdict
+
+    @property
+    def headline(self) -> str:
+        """The verdict and its reason in one line."""
+        return self.conclusion.headline

@@ -20,7 +20,6 @@ from raftproof.cli.fault_tolerance.report import document_of as table_document
 from raftproof.cli.judge.history_report import HistoriesReport, judged_file, unfinished_file
 from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage
-from raftproof.cli.prove_quorum.report import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.cli.torture.report import TortureSeries, run_document, torture_document
 from raftproof.engine import Result, Simulation, simulate
 from raftproof.engine.result import Narrowing, blank_result
@@ -34,6 +33,7 @@ from raftproof.prove import (
     Deployment,
     DeploymentResult,
     PlanResult,
+    QuorumProof,
     RuleResult,
     SmallestResult,
     TheoremResult,
@@ -54,6 +54,7 @@ from raftproof.raft.liveness.faults import LastingFault
 from raftproof.raft.liveness.forecast import FaultScenario
 from raftproof.raft.mutant_checks import MutantsResult
 from raftproof.report import result_document
+from raftproof.report.proofs.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.threads.lab import CourseJudgement
 from raftproof.threads.verdict import ThreadsJudgement
 from raftproof.torture.runs import TorturePlan, TortureRun
@@ -125,6 +126,7 @@ EXAMPLES: dict[type, Example] = {
         lambda result: inspection_document(result.reports),
     ),
     CodeProof: Example(lambda: CodeProof((CodeOutcome(PROVED),), 1), {"total": 2}),
+    QuorumProof: Example(lambda: QuorumProof((PROVED,)), {"outcomes": (UNDECIDED,)}),
     SafetyProof: Example(lambda: SafetyProof(RAFT, (PROVED,), {}), {"outcomes": (UNDECIDED,)}),
     ProofStage: Example(finished_stage, {"theorems": [PROVED.name, "Another theorem"]}),
     ProofRun: Example(
@@ -220,10 +222,10 @@ def test_every_result_type_has_an_example() -> None:
     ]
     with_verdict = {node.name for _, node in classes if declared_names(node) & {"verdict", "conclusion"}}
     covered = {kind.__name__ for kind in EXAMPLES}
-    others = {"Conclusion", "BaseResult", *PARTS_OF_RESULTS, *PASS_ON_A_CONCLUSION}
+    others = {"HasVerdict", "Conclusion", "BaseResult", *PARTS_OF_RESULTS, *PASS_ON_A_CONCLUSION}
     assert with_verdict - covered - others == set(), "derive the class from BaseResult, and add it to EXAMPLES"
 
-    results = covered | INHERIT_THEIR_CONCLUSION | {"BaseResult"}
+    results = covered | INHERIT_THEIR_CONCLUSION | {"BaseResult", "ProofResult"}
     for module, node in classes:
         if any(ast.unparse(base).partition("[")[0] in results for base in node.bases):
             assert node.name in results, f"add {node.name} to EXAMPLES"

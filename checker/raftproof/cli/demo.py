@@ -125,7 +125,7 @@ def check_cluster() -> Section:
 
 
 def prove_theorems() -> Section:
-    quorums = prove_quorums()
+    quorums = prove_quorums().outcomes
     safety = prove_raft().outcomes
     theorems = [*quorums, *safety]
     conclusion = conclusion_of("quorums overlap, and the specification is safe", theorems)

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
         PropertyResult,
         Result,
         Unused,
-        VerificationError,
     )
     from raftproof.engine.simulation.scheduler import Faults
     from raftproof.engine.simulation.walks import SimulatedProperty, Simulation, simulate
@@ -47,7 +46,6 @@ __all__ = [
     "Simulation",
     "TooManyStatesError",
     "Unused",
-    "VerificationError",
     "check",
     "simulate",
     "state_graph",

@@ -5,7 +5,7 @@ from typing import Any, Literal, NamedTuple
 
 from raftproof.budget import Limit, LimitKind
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
-from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.verdict import BaseResult, Conclusion, HasVerdict, Verdict, report_module
 from raftproof.wording import counted
 
 Arc = tuple[str, int, int]
@@ -93,7 +93,7 @@ class Counterexample:
 
 
 @dataclass(frozen=True)
-class PropertyResult:
+class PropertyResult(HasVerdict):
     """The result for one property."""
 
     name: str
@@ -107,6 +107,11 @@ class PropertyResult:
 
     goal_scope: str | None = None
     """For a goal that one process or pair can reach alone: "some process" or "some pair"."""
+
+    @property
+    def headline(self) -> str:
+        """The verdict and the name of the property."""
+        return f"{self.verdict.upper()}: {self.name}"
 
 
 @dataclass(frozen=True, order=True)
@@ -341,6 +346,14 @@ class Result(BaseResult):
         return conclusion
 
     @property
+    def headline(self) -> str:
+        """The verdict and its reason in one line."""
+        return str(report_module("text").headline_of(self))
+
+    def __str__(self) -> str:
+        return str(report_module("description").describe(self))
+
+    @property
     def _claim(self) -> str:
         runs = counted(self.sampled_runs, "sampled run")
         if self.has_tour:
@@ -396,7 +409,3 @@ def blank_result(mode: str, complete: bool) -> Result:
         properties=(),
         counterexample=None,
     )
-
-
-class VerificationError(AssertionError):
-    """Raised by `assert_holds` if the verdict is not "holds". The error message includes the search statistics."""

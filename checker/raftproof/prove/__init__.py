@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from raftproof.prove.quorum.smallest import SmallestResult, smallest_deployment
     from raftproof.prove.quorum.survival import DeploymentResult, check_deployment
     from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of
-    from raftproof.prove.quorum.theorems import prove_quorums
+    from raftproof.prove.quorum.theorems import QuorumProof, prove_quorums
     from raftproof.prove.results import TheoremResult, conclusion_of
     from raftproof.prove.safety.induction import SafetyProof, prove_raft
     from raftproof.prove.smtlib import CollectedQueries, collect_queries
@@ -36,6 +36,7 @@ __all__ = [
     "DisjointQuorums",
     "Loss",
     "PlanResult",
+    "QuorumProof",
     "QuorumSystem",
     "RuleResult",
     "SafetyProof",

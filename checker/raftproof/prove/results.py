@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any, NamedTuple
 
-from raftproof.verdict import Conclusion, Verdict
+from raftproof.verdict import BaseResult, Conclusion, HasVerdict, Verdict, report_module
 from raftproof.wording import counted, listed_briefly
 
 MAX_NAMES = 12
@@ -12,7 +12,7 @@ MAX_NAMES = 12
 
 
 @dataclass(frozen=True)
-class TheoremResult:
+class TheoremResult(HasVerdict):
     """The result of proving one theorem.
 
     Attributes:
@@ -33,11 +33,32 @@ class TheoremResult:
     counterexample: str = ""
     queries: int | None = None
 
+    @property
+    def headline(self) -> str:
+        """The verdict, the name of the theorem, and the `detail` if there is one."""
+        return ": ".join(filter(None, [self.verdict.upper(), self.name, self.detail]))
+
+    def __str__(self) -> str:
+        return "\n".join(filter(None, [self.headline, self.counterexample]))
+
     def to_dict(self) -> dict[str, Any]:
         """Return this result as a dictionary that can be serialized as JSON."""
         plain = {**asdict(self), "seconds": round(self.seconds, 6)}
         plain["status"] = plain.pop("verdict")  # its key in the schema raftproof/1
         return plain
+
+
+class ProofResult(BaseResult):
+    """The base class of the results that the provers return. Their reports are those of `raftproof prove`."""
+
+    @property
+    def headline(self) -> str:
+        """The verdict and its reason in one line."""
+        first_paragraph, _, _ = str(self).partition("\n\n")
+        return " ".join(first_paragraph.split())
+
+    def __str__(self) -> str:
+        return str(report_module("proofs.description").proof_text(self))
 
 
 def conclusion_of(claim: str, outcomes: Iterable[TheoremResult], *open_conditions: str) -> Conclusion:

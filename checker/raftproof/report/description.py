@@ -1,33 +1,37 @@
 """The reports of the Python API: a result as text, or as a failed assertion."""
 
-from raftproof.engine import Counterexample, Result, Simulation, VerificationError
+from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.errors import UsageError
 from raftproof.report.labels import ActionLabels, Labels
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_text, verdict_text
+from raftproof.verdict import HasVerdict, VerificationError
 from raftproof.wrapping import SCREEN_LINES
 
 RAFT_STATE_MODULE = "raftproof.raft.process"
 """The module of the Raft model's states. Comparing its name saves user-defined models from importing it."""
 
 
-def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
-    """Return a result and its counterexample as text, wrapped to the width of the terminal.
+def describe(result: HasVerdict, labels: Labels | None = None, *, ghost: bool = False) -> str:
+    """Return the report on any result. With the default arguments, this is the text that `print(result)` shows.
 
     For the built-in Raft model, the text explains the counterexample as `raftproof check` does, and points out the step
     that caused the violation.
 
     Args:
-        result: The result of `check` or `simulate`.
+        result: The result of a check, a simulation, a proof or a judge, or a part of it, such as one theorem's result.
         labels: How to display the processes, states and messages of a user-defined model. By default, they are shown
-            in a compact, readable notation.
+            in a compact, readable notation. Like `ghost`, this only affects the results of checks and simulations.
         ghost: Whether to also show changes to history variables, such as a count of crashes (see `ActionConstraint`).
 
     Returns:
-        The verdict, the statistics, the properties, and the steps of the counterexample if there is one. A report that
-        is longer than a screen repeats the verdict at its end.
+        The verdict, followed by its evidence. For a check, these are the statistics, the properties, and the steps of
+        the counterexample if there is one.
+
+    Raises:
+        UsageError: `result` is not a result.
 
     Examples:
         >>> from raftproof import Process, Step, System, always, check
@@ -47,6 +51,9 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
         Dark is violated after 1 step:
           1. p0 is pressed | state: 'off' → 'on'
     """
+    require_result(result, "describe")
+    if not isinstance(result, Result | Simulation):
+        return str(result)
     text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
     if found := result.counterexample:
         text += f"\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
@@ -55,16 +62,19 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
     return text
 
 
-def assert_holds(result: Result, labels: Labels | None = None) -> None:
-    """Fail a test unless the verdict is "holds". A vacuous or inconclusive check fails too.
+def assert_holds(result: HasVerdict, labels: Labels | None = None) -> None:
+    """Fail a test with the full report, unless the verdict is "holds", "proved", "accept" or "not violated".
+
+    `assert result` fails for the same verdicts, but shows only the verdict's line of a counterexample.
 
     Args:
-        result: The result of `check`.
+        result: Any result; see `describe`.
         labels: How to display processes, states and messages in the failure report; see `describe`.
 
     Raises:
-        VerificationError: The verdict is not "holds". This is an `AssertionError` whose message is the output of
-            `describe`.
+        VerificationError: The verdict is not positive, which includes "inconclusive" and "vacuous". This is an
+            `AssertionError` whose message is the output of `describe`.
+        UsageError: `result` is not a result.
 
     Examples:
         >>> from raftproof import always, check
@@ -73,8 +83,21 @@ def assert_holds(result: Result, labels: Labels | None = None) -> None:
         >>> one_term = always("One term", lambda node: node.server.current_term <= 1)
         >>> assert_holds(check(system, [one_term], mode="reference"))
     """
-    if result.verdict != "holds":
+    __tracebackhide__ = True
+    require_result(result, "assert_holds")
+    if not result.is_positive:
         raise VerificationError(describe(result, labels))
+
+
+def require_result(value: object, function: str) -> None:
+    """Raise a UsageError unless `value`, the argument of the named function, is a result."""
+    __tracebackhide__ = True
+    if not isinstance(value, HasVerdict):
+        got = "None" if value is None else f"a value of type {type(value).__name__}"
+        raise UsageError(
+            f"invalid argument of {function}: expected one result, as returned by check, check_quorum_rule or "
+            f"judge_history, but got {got}"
+        )
 
 
 def narration_of(

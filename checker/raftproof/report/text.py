@@ -7,15 +7,11 @@ from raftproof.budget import INTERRUPTED
 from raftproof.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.model import PropertyKind
 from raftproof.model.actions import SharedVariables
+from raftproof.verdict import EXPLANATIONS
 from raftproof.wording import counted
 from raftproof.wrapping import abridged, wrapped, wrapped_list
 
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
-
-EXPLANATIONS = {
-    "vacuous": "no property is violated, but an expected situation never occurred",
-    "deviates": "the specification forbids a step, but no violation was found",
-}
 
 TITLE_WIDTH = 10
 
@@ -59,14 +55,19 @@ def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = 
 
 
 def verdict_text(result: Result | Simulation) -> str:
-    """Return the sentence that answers the user's question."""
+    """Return the sentence that answers the user's question, wrapped to the width of the terminal."""
+    return "\n".join(wrapped(headline_of(result), rest="  "))
+
+
+def headline_of(result: Result | Simulation) -> str:
+    """Return the sentence that answers the user's question, in one line."""
     if result.counterexample:
         explanation = violation_words(result.counterexample)
     elif isinstance(result, Simulation):
         explanation = _simulation_explanation(result)
     else:
         explanation = _exploration_explanation(result)
-    return "\n".join(wrapped(f"{explanation}.", f"{result.verdict.upper()}: ", "  "))
+    return f"{result.verdict.upper()}: {explanation}."
 
 
 def _simulation_explanation(result: Simulation) -> str:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.prove import TheoremResult, check_quorum_rule, queries
+from raftproof.prove import QuorumProof, TheoremResult, check_quorum_rule, queries
 from raftproof.prove.quorum.rule_tolerance import Availability
 from raftproof.raft.mutants import MUTANTS
 from tests.support.marks import thorough
@@ -236,12 +236,12 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
         TheoremResult("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
         TheoremResult("Third", "Three.", "source", "inconclusive", 0.1),
     )
-    monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: outcomes)
+    monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: QuorumProof(outcomes))
     code, out, _ = run(["quorum"], capsys)
     assert code == 1
     assert out.splitlines()[-1] == "REFUTED: Second."
     assert "→ indexes [0, 1]" in out
-    monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: (outcomes[0], outcomes[2]))
+    monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: QuorumProof(outcomes[::2]))
     code, out, _ = run(["quorum"], capsys)
     assert code == 3
     assert "\nINCONCLUSIVE: there is no proof of the theorem 'Third'. To try" in out

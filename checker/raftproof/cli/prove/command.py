@@ -13,7 +13,6 @@ from raftimpl.core.raft import Raft
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.prove.document import ProofReport
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.properties import SUBJECTS, PropertyReporter, plan_property, provable_names, resolve_name
@@ -37,6 +36,7 @@ from raftproof.prove.quorum import theorems as quorum
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, load_certificate
 from raftproof.raft.own_quorums import names_servers
 from raftproof.raft.rules import code_of, variant_name, variant_named
+from raftproof.report.proofs.document import ProofReport
 from raftproof.tasks import Tasks, tasks_on
 from raftspec.proof import RAFT
 
@@ -261,5 +261,5 @@ def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], Non
                     break
     except KeyboardInterrupt:
         reporter.run.is_interrupted = True
-        if running:
+        if running is not None:
             show(reporter.stage_lines(running))

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from raftproof.cli import options as o
-from raftproof.cli.prove.document import ProofReport
 from raftproof.files import require_directory
 from raftproof.prove import collect_queries
+from raftproof.report.proofs.document import ProofReport
 from raftproof.wording import counted, listed_briefly
 from raftproof.wrapping import wrapped
 

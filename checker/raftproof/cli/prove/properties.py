@@ -5,9 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from raftproof.cli.prove.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
-from raftproof.cli.prove.document import SYMBOLS
-from raftproof.cli.prove.report import INDENT, Reporter
+from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.code import theorems as code
@@ -20,6 +18,9 @@ from raftproof.prove.results import describe_missing_proofs
 from raftproof.prove.safety.dependencies import PropositionId, dependencies_of, propositions_of, restrict
 from raftproof.prove.safety.portfolio import Certificate, load_certificate
 from raftproof.raft.suite import SUITE
+from raftproof.report.proofs.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
+from raftproof.report.proofs.document import SYMBOLS
+from raftproof.report.proofs.theorems import INDENT
 from raftproof.verdict import Conclusion, Verdict
 from raftproof.wording import counted
 from raftproof.wrapping import SCREEN_LINES, wrapped

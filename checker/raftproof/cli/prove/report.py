@@ -4,23 +4,19 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
-import z3
-
-from raftproof.cli.prove.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
-from raftproof.cli.prove.document import SYMBOLS, ProofReport, proof_document
-from raftproof.cli.prove.refutation import advice_lines, refutation_document, refutation_lines
 from raftproof.cli.prove.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftproof.prove import CodeProof, TheoremResult
 from raftproof.prove.code.replay import Refutation
-from raftproof.prove.code.theorems import theorem_phrase
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft.rules import variant_options
+from raftproof.report.proofs.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
+from raftproof.report.proofs.document import SYMBOLS, ProofReport, proof_document
+from raftproof.report.proofs.refutation import advice_lines, refutation_document, refutation_lines
+from raftproof.report.proofs.theorems import INDENT, counterexample_lines, theorem_lines, verdict_sentence
 from raftproof.verdict import Conclusion, Verdict
-from raftproof.wording import counted, listed
+from raftproof.wording import counted
 from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.proof import RAFT
-
-INDENT = " " * 4
 
 SHORT_CLAIMS = {
     "raft": "safe for any number of servers, terms and entries",
@@ -104,16 +100,7 @@ class Reporter:
         """Describe a finished theorem. Without --verbose, only a theorem that is not proved needs lines of its own."""
         if outcome.verdict == "proved" and not self.verbose:
             return []
-        # A statement on its own would read as a success.
-        statement = outcome.meaning if outcome.verdict == "proved" else f'could not prove "{outcome.meaning}"'
-        text = f"{outcome.name}: {statement}"
-        if self.verbose:
-            queries = f"{counted(outcome.queries, 'query', 'queries')}, " if outcome.queries else ""
-            text += f" ({queries}{outcome.seconds:.2f} s)"
-        lines = wrapped(text, f"{SYMBOLS[outcome.verdict]} ", INDENT)
-        if self.refutation and outcome.detail == self.refutation.condition:
-            return lines  # the counterexample follows, and starts with this condition
-        return [*lines, *wrapped(outcome.detail, f"{INDENT}→ ")]
+        return theorem_lines(outcome, self.refutation, self.verbose)
 
     def stage_lines(self, stage: ProofStage) -> list[str]:
         """Summarize a stage that has finished or was cut short."""
@@ -158,20 +145,9 @@ class Reporter:
         return variant_options(self.run.variant)
 
     def verdict_text(self) -> str:
-        outcomes = self.run.outcomes
-        if self.verdict == "proved":
-            seconds = sum(outcome.seconds for outcome in outcomes)
-            return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
         if self.verdict == "inconclusive":
             return f"INCONCLUSIVE: {self.open_conditions_text()}"
-        names = [outcome.name for outcome in outcomes if outcome.verdict == self.verdict]
-        failure = listed(names)
-        if self.refutation:
-            theorems = listed([theorem_phrase(name) for name in names])
-            failure = f"the code violates {theorems} (see {self.refutation.place.function})"
-        if self.verdict == "deviates":
-            return f"DEVIATES: {failure}. The proof does not apply to the changed rules."
-        return f"REFUTED: {failure}."
+        return verdict_sentence(self.conclusion, self.run.outcomes, self.refutation)
 
     def open_conditions_text(self) -> str:
         """Return the open conditions, and a sentence that says what to run next."""
@@ -184,10 +160,7 @@ class Reporter:
         return f"{'; '.join(self.conclusion.open_conditions)}. {advice}"
 
     def _counterexample_lines(self) -> list[str]:
-        lines = []
-        for outcome in self.run.outcomes:
-            if outcome.counterexample:
-                lines += ["", f"{outcome.name}: refuted.", *wrapped(outcome.counterexample)]
+        lines = counterexample_lines(self.run.outcomes)
         for subject, proof in self.run.code_proofs.items():
             if proof.refutation:
                 lines += ["", *refutation_lines(proof.refutation)]

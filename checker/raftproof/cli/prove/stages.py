@@ -15,6 +15,7 @@ from raftproof.prove import CodeOptions, RuleResult, TheoremResult, conclusion_o
 from raftproof.prove.code import theorems as code
 from raftproof.prove.liveness import theorems as liveness
 from raftproof.prove.queries import Theorem
+from raftproof.prove.quorum import theorems as quorum
 from raftproof.prove.results import describe_unattempted
 from raftproof.prove.safety import induction
 from raftproof.prove.safety.portfolio import Certificate, certificate_document
@@ -33,7 +34,7 @@ PROVERS_OF_RULES = {"code": code.prove_theorem, "liveness": liveness.prove_theor
 TITLES = {"quorum": "Quorums", "raft": "Specification", "code": "Code", "liveness": "Liveness"}
 
 CLAIMS = {
-    "quorum": "majorities overlap in clusters of every size",
+    "quorum": quorum.CLAIM,
     "raft": induction.CLAIM,
     "code": code.CLAIM,
     "liveness": liveness.CLAIM,
@@ -111,7 +112,7 @@ class CustomQuorumStage(ProofStage):
 
     @property
     def other_conditions(self) -> tuple[str, ...]:
-        return self._result.conclusion.open_conditions if self._result else ()
+        return () if self._result is None else self._result.conclusion.open_conditions
 
     @property
     def ends_the_run(self) -> bool:

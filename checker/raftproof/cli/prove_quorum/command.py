@@ -9,17 +9,9 @@ from typing import Annotated, Any
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.prove.document import ProofReport
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove_quorum.conditions import unknown_zone_conditions
-from raftproof.cli.prove_quorum.report import (
-    add_input_notes,
-    deployment_report,
-    plan_report,
-    rule_report,
-    smallest_report,
-)
 from raftproof.cli.prove_quorum.sources import ONE_ZONE, in_one_zone, names_in, read_sources
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
@@ -34,6 +26,14 @@ from raftproof.prove import (
 )
 from raftproof.prove.quorum.deployments import names_servers
 from raftproof.prove.quorum.domains import Zones
+from raftproof.report.proofs.document import ProofReport
+from raftproof.report.proofs.quorums import (
+    add_input_notes,
+    deployment_report,
+    plan_report,
+    rule_report,
+    smallest_report,
+)
 from raftproof.report.zones_picture import deployment_picture, plan_picture
 from raftproof.wrapping import keep_verdict_on_screen
 
@@ -242,7 +242,7 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) 
             theorems_report,
         )  # it loads all provers, which other questions do not need
 
-        return theorems_report("quorum", prove_quorums(), verbose)
+        return theorems_report("quorum", prove_quorums().outcomes, verbose)
     question = question_of(rules, options)
     for name in options:
         if name not in OPTIONS_OF[question]:

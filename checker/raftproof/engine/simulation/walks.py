@@ -25,7 +25,7 @@ from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.actions import starting_in, state_constraint_name, variables_of
 from raftproof.model.properties import RAISED
-from raftproof.verdict import BaseResult, Conclusion
+from raftproof.verdict import BaseResult, Conclusion, HasVerdict, report_module
 from raftproof.wording import counted
 
 STEPS_PER_BUDGET_CHECK = 64
@@ -54,7 +54,7 @@ class WalkStatistic(NamedTuple):
 
 
 @dataclass(frozen=True)
-class SimulatedProperty:
+class SimulatedProperty(HasVerdict):
     """The simulation result for one property.
 
     `verdict` is "violated" or "not violated" for an `always` property, and "met" or "never met" for a `sometimes`
@@ -66,6 +66,11 @@ class SimulatedProperty:
     verdict: SimulatedVerdict
     source: str = ""
     walks: int = 0
+
+    @property
+    def headline(self) -> str:
+        """The verdict and the name of the property."""
+        return f"{self.verdict.upper()}: {self.name}"
 
 
 @dataclass(frozen=True)
@@ -137,6 +142,14 @@ class Simulation(BaseResult):
         if self.limit == INTERRUPTED or (self.limit and not self.steps):
             return conclusion.with_open("the simulation was cut short")
         return conclusion if self.steps else conclusion.with_open("no step was possible")
+
+    @property
+    def headline(self) -> str:
+        """The verdict and its reason in one line."""
+        return str(report_module("text").headline_of(self))
+
+    def __str__(self) -> str:
+        return str(report_module("description").describe(self))
 
     @property
     def steps_per_second(self) -> float:

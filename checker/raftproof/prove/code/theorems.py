@@ -21,10 +21,10 @@ from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutat
 from raftproof.prove.code.spec_state import QUORUMS
 from raftproof.prove.interpreter.conversion import type_name
 from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
-from raftproof.prove.results import TheoremResult, conclusion_of, describe_unattempted
+from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of, describe_unattempted
 from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
-from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.verdict import Conclusion, Verdict
 
 CLAIM = "every step of the code follows the specification"
 
@@ -168,7 +168,7 @@ class CodeOutcome:
 
 
 @dataclass(frozen=True)
-class CodeProof(BaseResult):
+class CodeProof(ProofResult):
     """The result of `prove_code` or `prove_liveness`.
 
     The proof stops at the first theorem that has a counterexample. `results` has one item for each theorem that was

@@ -42,9 +42,9 @@ from raftproof.prove.quorum.survival import (
     usual_losses,
 )
 from raftproof.prove.quorum.systems import all_of
-from raftproof.prove.results import ClusterCondition, add_cluster_conditions
+from raftproof.prove.results import ClusterCondition, ProofResult, add_cluster_conditions
 from raftproof.prove.smtlib import is_recording, recording
-from raftproof.verdict import BaseResult, Conclusion
+from raftproof.verdict import Conclusion
 from raftproof.wording import listed
 
 JOINT = "joint consensus"
@@ -89,7 +89,7 @@ class ChangePlan(NamedTuple):
 
 
 @dataclass(frozen=True)
-class PlanResult(BaseResult):
+class PlanResult(ProofResult):
     """The result of `plan_change`, which searches for a plan: a sequence of steps that changes a cluster's members.
 
     The `verdict` is "proved" if a safe plan exists, "refuted" if none exists, and "inconclusive" if the search could

@@ -38,9 +38,9 @@ from raftproof.prove.quorum.rule_sizes import (
 from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
 from raftproof.prove.quorum.survival import FIXED_MEMBERS
 from raftproof.prove.quorum.theorems import sizes_overlap
-from raftproof.prove.results import TheoremResult, conclusion_of, in_words
+from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of, in_words
 from raftproof.prove.smtlib import is_recording, record, recording
-from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.verdict import Conclusion, Verdict
 from raftproof.wording import counted, listed
 
 EQUAL_VOTES = "each server has one vote"
@@ -92,7 +92,7 @@ class DisjointQuorums:
 
 
 @dataclass(frozen=True)
-class RuleResult(BaseResult):
+class RuleResult(ProofResult):
     """The result of checking a quorum rule.
 
     The `verdict` is "proved" if the rule is safe for every cluster size, and "refuted" if it is not. It is "vacuous" if
@@ -112,6 +112,7 @@ class RuleResult(BaseResult):
             or "vacuous".
         byzantine: The formula for the maximum number of Byzantine servers, or None if no server is Byzantine.
         other_progress: Like `progress`, for the read quorums and the fast quorums, if there are any.
+        has_functions: Whether a rule was given as a Python function, so that `rules` contains only its name.
     """
 
     rules: Mapping[str, str]
@@ -125,6 +126,7 @@ class RuleResult(BaseResult):
     byzantine: str | None = None
     checked_up_to: int = CHECKED_UP_TO
     other_progress: tuple[Availability, ...] = ()
+    has_functions: bool = False
 
     @property
     def overlap_clause(self) -> str:
@@ -275,6 +277,7 @@ def check_quorum_rule(
         progress=progress,
         tolerance=None,
         same_rule=same_rule,
+        has_functions=any(map(callable, given.values())),
         fixed_members=fixed_members,
         byzantine=faulty.text if faulty else None,
         other_progress=tuple(progress_of(other, other) for other in (sizes.get("read"), fast) if other and not found),

@@ -7,7 +7,7 @@ formula in n, which Z3 decides.
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any
 
 import z3
 
@@ -17,8 +17,9 @@ from raftproof.prove.quorum.domains import Loss, of_losses, read_loss
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
 from raftproof.prove.quorum.survival import CRASH_FAULTS, FIXED_MEMBERS
+from raftproof.prove.results import ProofResult
 from raftproof.prove.smtlib import recording
-from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.verdict import Conclusion, HasVerdict, Verdict
 from raftproof.wording import counted, listed
 
 ONLY_EQUAL_VOTERS = "all servers are voters of equal weight"
@@ -26,7 +27,8 @@ ONLY_EQUAL_VOTERS = "all servers are voters of equal weight"
 MAX_ZONES = 20
 
 
-class Placement(NamedTuple):
+@dataclass(frozen=True)
+class Placement(HasVerdict):
     """The fewest servers in at most `zones` zones. The `verdict` is "refuted" if no number of servers is enough."""
 
     zones: int
@@ -39,9 +41,18 @@ class Placement(NamedTuple):
         each, more = divmod(self.servers or 0, self.zones)
         return tuple(filter(None, (each + (zone < more) for zone in range(self.zones))))
 
+    @property
+    def headline(self) -> str:
+        """The verdict, and how many servers are needed."""
+        needed = {
+            "proved": f"the smallest deployment has {counted(self.servers or 0, 'server')}",
+            "refuted": "no number of servers is enough",
+        }.get(self.verdict, "Z3 could not find the fewest servers")
+        return f"{self.verdict.upper()}: in at most {counted(self.zones, 'zone')}, {needed}."
+
 
 @dataclass(frozen=True)
-class SmallestResult(BaseResult):
+class SmallestResult(ProofResult):
     """The result of `smallest_deployment`.
 
     `placements` shows how the number of servers that you need depends on the number of zones. The first item is the
@@ -72,7 +83,7 @@ class SmallestResult(BaseResult):
         if undecided := [str(placement.zones) for placement in self.placements if placement.verdict == "inconclusive"]:
             condition = f"Z3 could not find the fewest servers for a limit of {listed(undecided, 'or')} zones"
             claim = f"the smallest deployment in {zones} that {survives} is known"
-            return Conclusion(claim, "proved", (condition,), exists if self.smallest else "")
+            return Conclusion(claim, "proved", (condition,), "" if self.smallest is None else exists)
         if self.smallest is None:
             return Conclusion(exists, "refuted")
         servers = counted(self.smallest.servers or 0, "server")

@@ -14,9 +14,9 @@ from raftproof.prove.quorum.encoding import encode_disjoint_quorums, encode_fail
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.systems import QuorumSystem, any_of
-from raftproof.prove.results import ClusterCondition, TheoremResult, add_cluster_conditions, conclusion_of
+from raftproof.prove.results import ClusterCondition, ProofResult, TheoremResult, add_cluster_conditions, conclusion_of
 from raftproof.prove.smtlib import record, recording
-from raftproof.verdict import BaseResult, Conclusion, Verdict
+from raftproof.verdict import Conclusion, Verdict
 from raftproof.wording import listed
 
 Ability = Literal["elect", "commit", "read", "write", "durability"]
@@ -59,7 +59,7 @@ class SplitQuorums(NamedTuple):
 
 
 @dataclass(frozen=True)
-class DeploymentResult(BaseResult):
+class DeploymentResult(ProofResult):
     """The result of `check_deployment`: whether a cluster's quorums overlap, and which outages the cluster survives.
 
     An outage can cost the cluster any of three abilities: electing a leader ("elect"), committing entries ("commit")

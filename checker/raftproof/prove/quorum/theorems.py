@@ -8,6 +8,7 @@ states the bound.
 """
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import total_ordering
 from itertools import count as numbers_from
 from itertools import pairwise, product
@@ -19,9 +20,10 @@ from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follo
 from raftproof.prove.quorum.encoding import total
 from raftproof.prove.quorum.overlaps import OF_ONE_RULE
 from raftproof.prove.quorum.symbolic_int import formula
-from raftproof.prove.results import TheoremResult, in_words
+from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of, in_words
 from raftproof.prove.safety.symbolic import conjunction, implication
 from raftproof.prove.smtlib import record
+from raftproof.verdict import Conclusion
 from raftspec import quorum
 
 n, k, q, f = z3.Ints("n k q f")
@@ -50,19 +52,33 @@ TWO_QUORUMS_SHARE_A_SERVER = OF_ONE_RULE.name
 THEOREMS: list[Theorem] = []
 
 
-def prove_quorums() -> tuple[TheoremResult, ...]:
+CLAIM = "majorities overlap in clusters of every size"
+
+
+@dataclass(frozen=True)
+class QuorumProof(ProofResult):
+    """The result of `prove_quorums`. `outcomes` has the result of each theorem."""
+
+    outcomes: tuple[TheoremResult, ...]
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """The overall conclusion, whose verdict is "proved" only if every theorem was proved."""
+        return conclusion_of(CLAIM, self.outcomes)
+
+
+def prove_quorums() -> QuorumProof:
     """Prove the theorems about `raftspec.quorum`, for example that any two quorums share a server.
 
     Returns:
-        One result per theorem. No exception is raised if Z3 refutes or cannot decide a theorem, so check each result's
-        `verdict`.
+        The overall verdict, and the outcome of each theorem.
 
     Examples:
-        >>> verdicts = {outcome.name: outcome.verdict for outcome in prove_quorums()}
+        >>> verdicts = {outcome.name: outcome.verdict for outcome in prove_quorums().outcomes}
         >>> verdicts["Any two quorums share a server"]
         'proved'
     """
-    return tuple(theorem.prove() for theorem in THEOREMS)
+    return QuorumProof(tuple(theorem.prove() for theorem in THEOREMS))
 
 
 def theorem(name: str, meaning: str, source: str) -> Callable[[Argument], Argument]:

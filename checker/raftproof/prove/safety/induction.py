@@ -10,7 +10,7 @@ from functools import partial
 from itertools import chain
 
 from raftproof.errors import ModelError
-from raftproof.prove.results import TheoremResult, conclusion_of
+from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of
 from raftproof.prove.safety.executions import GuardError, usual_operation
 from raftproof.prove.safety.finite import LARGE, SMALL, find_counterexample, state_propositions
 from raftproof.prove.safety.induction_text import counterexample_text, summary
@@ -26,7 +26,7 @@ from raftproof.prove.safety.portfolio import (
 )
 from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
-from raftproof.verdict import BaseResult, Conclusion
+from raftproof.verdict import Conclusion
 from raftproof.wording import counted
 from raftspec.logic import Specification, SpecificationError
 from raftspec.logic.well_formed import faults
@@ -80,7 +80,7 @@ CLAIM = "the specification is safe for any number of servers, terms and entries"
 
 
 @dataclass(frozen=True)
-class SafetyProof(BaseResult):
+class SafetyProof(ProofResult):
     """The result of `prove_raft`: the outcome of each theorem, and the proofs that were found.
 
     Each theorem is split into proof obligations, and `found` records how each obligation was proved.

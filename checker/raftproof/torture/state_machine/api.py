@@ -63,16 +63,23 @@ class MachineResult(BaseResult):
             return conclusion
         return conclusion.with_open("no command was applied")
 
-    def __str__(self) -> str:
+    @property
+    def headline(self) -> str:
+        """The first line of the report: the verdict, and the violated check or the size of the test."""
+        if self.violation:
+            return f"{self.verdict.upper()}: {self.violation.check}, with seed={self.seed}"
         statistics = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
+        summary = f"{self.verdict.upper()}: {self.conclusion.claim} in {statistics}"
+        return with_gaps(summary, [*self.conclusion.open_conditions, *self.gaps])
+
+    def __str__(self) -> str:
         if self.violation is None:
-            summary = f"{self.verdict.upper()}: {self.conclusion.claim} in {statistics}"
-            return with_gaps(summary, [*self.conclusion.open_conditions, *self.gaps])
+            return self.headline
         numbered = list(enumerate(self.commands, 1))[-SHOWN_COMMANDS:]
         omission = "the last of " if len(self.commands) > SHOWN_COMMANDS else ""
         return "\n".join(
             [
-                f"{self.verdict.upper()}: {self.violation.check}, with seed={self.seed}",
+                self.headline,
                 f"  {self.violation.text}",
                 *([f"  {omission}{counted(len(self.commands), 'command')}:"] if numbered else []),
                 *(f"    {number}: {text}" for number, text in numbered),

@@ -43,11 +43,11 @@ def statuses(monkeypatch: pytest.MonkeyPatch, **functions: Callable[..., Any]) -
     """Return what becomes of the theorems if these functions of the specification are replaced."""
     for name, function in functions.items():
         monkeypatch.setattr(quorum, name, function)
-    return {outcome.name: outcome.verdict for outcome in prove_quorums()}
+    return {outcome.name: outcome.verdict for outcome in prove_quorums().outcomes}
 
 
 def test_every_theorem_is_proved() -> None:
-    outcomes = prove_quorums()
+    outcomes = prove_quorums().outcomes
     assert [outcome.name for outcome in outcomes] == ALL
     assert {outcome.verdict for outcome in outcomes} == {"proved"}
     assert conclusion_of("the claim", outcomes).verdict == "proved"
@@ -98,13 +98,13 @@ def test_a_wrong_greatest_index_is_refuted(wrong: Callable[[int, Any], Any], mon
 
 def test_a_counterexample_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quorum, "majority", lambda n: (n + 1) // 2)
-    outcomes = {outcome.name: outcome for outcome in prove_quorums()}
+    outcomes = {outcome.name: outcome for outcome in prove_quorums().outcomes}
     assert "n = 2" in outcomes[OVERLAP].detail
     assert "k = 1" in outcomes[USELESS].detail
 
 
 def test_the_witness_of_a_two_server_change() -> None:
-    outcome = next(outcome for outcome in prove_quorums() if outcome.name == TWO)
+    outcome = next(outcome for outcome in prove_quorums().outcomes if outcome.name == TWO)
     assert (
         outcome.detail
         == "smallest example: going from {s0} to {s0, s1, s2}, the quorums {s0} and {s1, s2} are disjoint"

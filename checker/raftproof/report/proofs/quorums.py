@@ -1,20 +1,13 @@
 """The reports of `raftproof prove quorum`: for a rule in n, a deployment, a change, and the smallest deployment."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
 from decimal import Decimal
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
 from rich.table import Column
 
-from raftproof.cli.prove.document import SYMBOLS, ProofReport, proof_document
-from raftproof.cli.prove_quorum.headline import (
-    describe_deployment,
-    describe_limit,
-    inconclusive_headline,
-    is_limited_by_durability,
-    verdict_paragraphs,
-)
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
 from raftproof.prove.quorum.domains import Failure, Loss, of_losses
 from raftproof.prove.quorum.etcdctl import etcdctl_script
@@ -38,6 +31,14 @@ from raftproof.prove.quorum.survival import (
     SURVIVES_LOSS,
     SplitQuorums,
     down_text,
+)
+from raftproof.report.proofs.document import SYMBOLS, ProofReport, proof_document
+from raftproof.report.proofs.headline import (
+    describe_deployment,
+    describe_limit,
+    inconclusive_headline,
+    is_limited_by_durability,
+    verdict_paragraphs,
 )
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.wording import counted, sentence
@@ -137,7 +138,8 @@ def demonstration_lines(found: "Demonstration | None") -> list[str]:
 def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
     progress = result.progress
     breaks_raft = any(outcome.verdict == "refuted" and is_about_raft(outcome) for outcome in result.outcomes)
-    shown = find_demonstration(result) if breaks_raft else None
+    needs_command = breaks_raft and not result.has_functions  # a command cannot take a Python function
+    shown = find_demonstration(result) if needs_command else None
     document = proof_document(
         "quorum",
         result.conclusion,
@@ -153,7 +155,7 @@ def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    lines = [*rule_lines(result, verbose), *(demonstration_lines(shown) if breaks_raft else ())]
+    lines = [*rule_lines(result, verbose), *(demonstration_lines(shown) if needs_command else ())]
     lines += assumption_lines(result.assumptions, verbose)
     return ProofReport(result.conclusion, document, "\n".join(lines))
 
@@ -363,14 +365,14 @@ def cause_document(cause: Failure | SplitQuorums | None) -> dict[str, Any] | Non
 
 def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) -> ProofReport:
     """Report the plans for a change. After a refutation, `weaker` may contain a plan with a weaker guarantee."""
-    best = weaker or result
+    best = result if weaker is None else weaker
     lines = paragraph_lines(verdict_paragraphs(result, describe_plans(result), "Try the change in smaller parts."))
     if not (result.is_for_etcd and result.search_conclusion.is_positive):  # otherwise the verdict names the refusal
         lines += refusal_lines(result)
     lines.append("")
     lines += deployment_lines(result.start, verbose)
     lines += plans_lines(result, verbose)
-    if weaker:
+    if weaker is not None:
         lines += ["", *wrapped(f"With a weaker requirement, {plan_claim(weaker)}.")]
         lines += [*refusal_lines(weaker), *plans_lines(weaker, verbose)]
     if verbose:
@@ -379,7 +381,7 @@ def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) ->
     if next_steps:
         lines += ["", *wrapped("\n".join(next_steps))]
     lines += assumption_lines(result.assumptions, verbose)
-    more = plans_document(result) | {"weaker": weaker and plans_document(weaker)}
+    more = plans_document(result) | {"weaker": None if weaker is None else plans_document(weaker)}
     return ProofReport(result.conclusion, proof_document("plan", result.conclusion, (), **more), "\n".join(lines))
 
 
@@ -515,9 +517,9 @@ def plan_lines(plan: ChangePlan, result: PlanResult, verbose: bool) -> Iterator[
 
 
 def smallest_report(result: SmallestResult, verbose: bool) -> ProofReport:
-    placements = [placement._asdict() | {"sizes": placement.sizes} for placement in result.placements]
+    placements = [asdict(placement) | {"sizes": placement.sizes} for placement in result.placements]
     more = {"survive": [loss._asdict() for loss in result.survive], "placements": placements}
-    smallest = result.smallest and list(result.smallest.sizes)
+    smallest = None if result.smallest is None else list(result.smallest.sizes)
     document = proof_document(
         "smallest", result.conclusion, (), **more, smallest=smallest, assumptions=result.assumptions
     )
