@@ -7,6 +7,9 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
+from raftproof.verdict import HasVerdict
+from tests.support.truth import guarded_bool
+
 THOROUGH = bool(os.environ.get("THOROUGH"))
 """Whether all tests run, with all their cases (make thorough)."""
 
@@ -62,6 +65,14 @@ def wide_terminal() -> Iterator[None]:
     """Make outputs independent of the developer's window, and wrap few lines. Tests of the layout set COLUMNS anew."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("COLUMNS", "160")
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def own_code_takes_no_truth_of_a_result() -> Iterator[None]:
+    """Fail any test during which our own code writes `if result:` for `if result is not None:`."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(HasVerdict, "__bool__", guarded_bool)
         yield
 
 
