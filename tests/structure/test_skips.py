@@ -29,6 +29,7 @@ def test_only_allowed_skips_remain(
         def test_marked(): pass
         """,
     )
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))  # the copied conftest.py imports tests.support
     outcomes = pytester.runpytest_subprocess("--continue-on-collection-errors").parseoutcomes()
     assert outcomes["skipped"] == skipped
     assert outcomes.get("failed", 0) + outcomes.get("errors", 0) == failed

@@ -19,7 +19,7 @@ MISTAKES = [
     "list(filter(None, (result, other)))",
 ]
 
-HARMLESS = ["result is None", "results or other", "result is not None and result.claim", "any(results)"]
+HARMLESS = ["result is None", "results or other", "result is not None and result.claim", "any([1 for _ in results])"]
 
 HEADER = """from raftproof.verdict import Conclusion
 def function(result: Conclusion | None, other: Conclusion, results: dict[str, Conclusion | None]) -> None:

@@ -45,6 +45,10 @@ def conditions(tree: ast.AST) -> Iterator[ast.expr]:
                 yield test
             case ast.Call(ast.Name("bool"), [test]) | ast.match_case(guard=ast.expr() as test):
                 yield test
+            case ast.Call(ast.Name("any" | "all"), [ast.GeneratorExp(item)]):
+                yield item
+            case ast.Call(ast.Name("filter"), [ast.Constant(None), ast.GeneratorExp(item)]):
+                yield item
             case ast.comprehension(ifs=tests):
                 yield from tests
             case ast.BoolOp(values=operands):
@@ -86,7 +90,7 @@ class TruthTest(NamedTuple):
 
 
 def find_truth_tests(paths: Sequence[str]) -> list[TruthTest]:
-    """Return the places in some files and folders that take the truth of a result. This takes about a minute."""
+    """Return the places in some files and folders that take the truth of a result. This takes a minute or two."""
     from mypy.build import build
     from mypy.main import process_options
     from mypy.server.subexpr import get_subexpressions

@@ -2,8 +2,8 @@
 
 `narration` describes a behaviour in English, and `drawing` draws it. The other modules render the narration and the
 drawing: `steps_text` for the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page.
-`text` formats the verdict of a result, and `graph` exports state graphs. `raftproof.cli` composes the report of each
-command from these.
+`text` formats the verdict of a check, `proofs` the reports of proofs, and `graph` exports state graphs. `raftproof.cli`
+composes the report of each command from these.
 """
 
 from typing import TYPE_CHECKING
