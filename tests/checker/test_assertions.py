@@ -33,6 +33,7 @@ from raftproof.judgement import Deviation, Judgement, Violation
 from raftproof.model import PropertyKind
 from raftproof.prove import CodeProof, SafetyProof, TheoremResult
 from raftproof.prove.code.theorems import CodeOutcome
+from raftproof.prove.liveness.theorems import CLAIM as LIVENESS_CLAIM
 from raftproof.prove.quorum.smallest import Placement
 from raftproof.prove.results import ProofResult
 from raftproof.raft import Bounds, raft_properties, raft_system
@@ -171,6 +172,7 @@ REPORTS: list[tuple[Callable[[], HasVerdict], str, str]] = [
     (prove_quorums, "PROVED: all ", "✓ Any two quorums share a server"),
     (lambda: SafetyProof(RAFT, (PROVED, REFUTED), {}), "REFUTED: Log Matching.", "two logs differ"),
     (lambda: CodeProof((CodeOutcome(PROVED),), 1), "PROVED: ", "Not covered: liveness"),
+    (lambda: CodeProof((CodeOutcome(PROVED),), 1, LIVENESS_CLAIM), "PROVED: ", "Assumed for liveness"),
     (lambda: CodeProof((), 1), "INCONCLUSIVE: the proof ended after 0 of 1 theorem.", ""),
 ]
 """Calls of the public API, how the first line of each report starts, and what the rest of the report contains."""

@@ -5,6 +5,8 @@ such a line drops exactly the counterexamples. There are two checks, because eac
 
 - `guarded_bool` watches every test. It sees values of any static type, but only in the process of the test.
 - `find_truth_tests` reads mypy's types. It sees code that runs in a subprocess or never, but no value of type Any.
+  It also misses expressions after a non-ASCII character in their line, where mypy and `ast` count columns differently,
+  and functions whose type variable has a list of values.
 """
 
 import ast
