@@ -62,6 +62,7 @@ nav:
       - Simulate a large cluster: guides/simulate.md
       - Check larger bounds: guides/large.md
       - Broken links and failures: guides/fault-tolerance.md
+      - Call the reference from Python: guides/raft-in-python.md
       - Change Raft, and prove it: guides/change-raft.md
       - Check your etcd cluster: guides/inventory.md
       - How many servers, and where?: guides/placement.md

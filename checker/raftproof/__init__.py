@@ -24,6 +24,7 @@ from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
 from raftproof.imports import lazy_exports
 from raftproof.verdict import Conclusion, Verdict, VerificationError
 from raftproof.version import __version__
+from raftspec import fault_tolerance, majority
 
 if TYPE_CHECKING:
     from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule, scripted
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
         TooManyStatesError,
         check,
         simulate,
-        state_graph,
     )
     from raftproof.history import judge_history
     from raftproof.judgement import Judgement
@@ -81,7 +81,8 @@ if TYPE_CHECKING:
         read_zones,
         smallest_deployment,
     )
-    from raftproof.report import assert_holds, describe
+    from raftproof.raft import Bounds, Raft, check_raft, raft_system
+    from raftproof.report import StateGraph, assert_holds, describe, state_graph
     from raftproof.report.web import explorer, html_report
     from raftproof.threads.api import judge_threads, replay_threads
     from raftproof.threads.lab import CourseJudgement, judge_lab, replay_lab, run_course_tests
@@ -93,6 +94,7 @@ __all__ = [
     "START",
     "ActionConstraint",
     "AdapterJudgement",
+    "Bounds",
     "Clock",
     "Conclusion",
     "Counterexample",
@@ -109,12 +111,14 @@ __all__ = [
     "Network",
     "Process",
     "Property",
+    "Raft",
     "RaftproofError",
     "Result",
     "ScriptedCluster",
     "SearchProgress",
     "Send",
     "Simulation",
+    "StateGraph",
     "Step",
     "System",
     "ThreadsJudgement",
@@ -131,10 +135,12 @@ __all__ = [
     "check",
     "check_deployment",
     "check_quorum_rule",
+    "check_raft",
     "describe",
     "eventually",
     "eventually_always",
     "explorer",
+    "fault_tolerance",
     "html_report",
     "judge_adapter",
     "judge_history",
@@ -142,12 +148,14 @@ __all__ = [
     "judge_threads",
     "judge_trace",
     "leads_to",
+    "majority",
     "no_deadlock",
     "plan_change",
     "prove_code",
     "prove_liveness",
     "prove_quorums",
     "prove_raft",
+    "raft_system",
     "read_zones",
     "recoverable",
     "replay_lab",
@@ -165,6 +173,7 @@ __all__ = [
 _PACKAGES = (
     "model",
     "engine",
+    "raft",
     "report",
     "judgement",
     "history",

@@ -11,6 +11,9 @@ from difflib import get_close_matches
 MIN_SIMILARITY = 0.7
 """How similar a known name must be for a suggestion, from 0 to 1. difflib's default suggests unrelated names."""
 
+RECORDS = "the records"
+"""The name of a history or trace that is passed as Python values. Its records are numbered like the lines of a file."""
+
 
 class RaftproofError(Exception):
     """The base class of raftproof's errors. The message says what is wrong, where, and what was expected."""
@@ -24,13 +27,14 @@ class FormatError(RaftproofError):
     """The content of a file is invalid.
 
     Args:
-        name: The name of the file.
+        name: The name of the file, or `RECORDS`.
         line: The line number of the error, counting from 1, or 0 if the error concerns the whole file.
         what: The error message, without the file name and line number.
     """
 
     def __init__(self, name: str, line: int, what: str) -> None:
-        super().__init__(f"{name}, line {line}: {what}" if line else f"{name}: {what}")
+        place = f"record {line}" if name == RECORDS else f"{name}, line {line}"
+        super().__init__(f"{place if line else name}: {what}")
         self.name = name
         self.line = line
         self.what = what

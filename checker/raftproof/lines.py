@@ -1,16 +1,18 @@
 """Read files that contain one value per line. Errors include the line number, and files need not fit in memory."""
 
 import gzip
+import json
+import reprlib
 import sys
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from io import BufferedReader
+from io import BufferedReader, BytesIO
 from itertools import chain
 from pathlib import Path
 from typing import IO, Any
 
-from raftproof.errors import FormatError
+from raftproof.errors import RECORDS, FormatError
 
 MAX_LINE_BYTES = 16 * 2**20
 """Limit in bytes, so that an invalid file cannot fill the memory."""
@@ -55,6 +57,29 @@ class Lines:
     def error(self, what: str, line: int | None = None) -> FormatError:
         """Return the error for the latest line, or for an earlier one."""
         return FormatError(self.name, self.number if line is None else line, what)
+
+
+Record = Mapping[str, Any]
+"""One line of a JSON history or trace, as a Python dict."""
+
+
+class RecordLines(Lines):
+    """Records as the lines of a JSON file, so that they are read and checked exactly as that file would be."""
+
+    def __init__(self, records: Iterable[object]) -> None:
+        self._records = records
+        super().__init__(RECORDS, BytesIO())
+
+    def _read(self) -> Iterator[str]:
+        for record in self._records:
+            self.number += 1
+            if not isinstance(record, Mapping):
+                raise self.error(f"expected a dict, not {reprlib.repr(record)}")
+            try:
+                line = json.dumps(dict(record), allow_nan=False)
+            except (TypeError, ValueError, RecursionError) as error:
+                raise self.error(f"expected only JSON values: {error}") from error
+            yield line
 
 
 @contextmanager

@@ -24,9 +24,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
-    from raftproof.adapter.api import AdapterOrCommand
+    from raftproof.adapter.starting import AdapterOrCommand
     from raftproof.history import ClientEvent
     from raftproof.judgement import Judgement
+    from raftproof.lines import Record
     from raftproof.torture.state_machine import MachineResult
 
 J = TypeVar("J", bound="Judgement")
@@ -47,12 +48,12 @@ class Judge:
     """
 
     def history(
-        self, source: str | Path | Iterable[ClientEvent], *, allow_inconclusive: bool = False, **options: Any
+        self, source: str | Path | Iterable[Record | ClientEvent], *, allow_inconclusive: bool = False, **options: Any
     ) -> Judgement:
         """Check a history of client operations.
 
         Args:
-            source: A history file, or an iterable of events.
+            source: A history file, or an iterable of records such as `{"type": "invoke", "process": 1, "f": "read"}`.
             allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_history`.
 
@@ -64,11 +65,13 @@ class Judge:
 
         return judged(lambda: judge_history(source, **options), allow_inconclusive)
 
-    def trace(self, file: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> Judgement:
+    def trace(
+        self, source: str | Path | Iterable[Record], *, allow_inconclusive: bool = False, **options: Any
+    ) -> Judgement:
         """Check a cluster's recorded trace against the Raft specification.
 
         Args:
-            file: The trace.
+            source: A trace file, or an iterable of records.
             allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_trace`.
 
@@ -78,7 +81,7 @@ class Judge:
         __tracebackhide__ = True
         from raftproof.oracle.trace.api import judge_trace
 
-        return judged(lambda: judge_trace(file, **options), allow_inconclusive)
+        return judged(lambda: judge_trace(source, **options), allow_inconclusive)
 
     def adapter(
         self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
@@ -88,7 +91,7 @@ class Judge:
         Your test fails if the judge finds a bug in the library, or if the adapter violates the adapter protocol.
 
         Args:
-            command: The command that starts the adapter, or an in-process adapter.
+            command: The command that starts the adapter, or your subclass of `raftproof.kit.Server`.
             allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_adapter`.
 

@@ -6,4 +6,8 @@ Start with `raft`, which defines the actions and safety properties in the formul
 semantics) are plain Python.
 """
 
+from raftspec.quorum import fault_tolerance, majority
+
+__all__ = ["fault_tolerance", "majority"]
+
 __version__ = "0.1.0"

@@ -10,6 +10,13 @@ def majority(servers: int) -> int:
     """Return the size of a majority of `servers`: the smallest integer greater than half of them.
 
     Any two majorities share a server, which is the only property of quorums that Raft needs.
+
+    Args:
+        servers: The number of voters.
+
+    Examples:
+        >>> [majority(servers) for servers in (3, 4, 5)]
+        [2, 3, 3]
     """
     return servers // 2 + 1
 
@@ -19,6 +26,13 @@ def fault_tolerance(servers: int) -> int:
 
     A cluster of 2k+1 servers survives k failures, and a cluster of 2k survives only k-1. Growing a cluster to an even
     size therefore adds no fault tolerance.
+
+    Args:
+        servers: The number of voters.
+
+    Examples:
+        >>> [fault_tolerance(servers) for servers in (3, 4, 5)]
+        [1, 1, 2]
     """
     return servers - majority(servers)
 

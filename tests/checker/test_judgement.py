@@ -8,8 +8,8 @@ import pytest
 
 from raftproof.cli.torture.report import TortureSeries, torture_document, verdict_line
 from raftproof.judgement import Deviation, Judgement, Violation, document_of
-from raftproof.junit import junit_outcome
 from raftproof.pytest_plugin import judged
+from raftproof.report.junit import junit_outcome
 from raftproof.torture.runs import TorturePlan, TortureRun
 from raftproof.torture.state_machine import MachineResult
 

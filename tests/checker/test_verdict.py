@@ -27,7 +27,6 @@ from raftproof.findings.judgement import SuiteJudgement
 from raftproof.history import ClientEvent, judge_history
 from raftproof.history.result import HistoryJudgement
 from raftproof.judgement import Judgement, document_of
-from raftproof.junit import junit_outcome
 from raftproof.prove import (
     CodeProof,
     Deployment,
@@ -54,6 +53,7 @@ from raftproof.raft.liveness.faults import LastingFault
 from raftproof.raft.liveness.forecast import FaultScenario
 from raftproof.raft.mutant_checks import MutantsResult
 from raftproof.report import result_document
+from raftproof.report.junit import junit_outcome
 from raftproof.report.proofs.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.threads.lab import CourseJudgement
 from raftproof.threads.verdict import ThreadsJudgement

@@ -11,6 +11,7 @@ From the outside in:
 - `cluster` is the only driver: it sends each event to the adapter, and each step of the response to the oracle.
   `network` stores the messages in flight.
 - `protocol` defines the requests and responses, and `process` manages the child process that answers them.
+  `starting` creates an adapter from a command or a server class.
 - `reference` is the adapter for our own implementation, and `queued_reference` is a variant with pending writes.
 """
 

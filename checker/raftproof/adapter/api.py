@@ -2,8 +2,8 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -22,13 +22,15 @@ from raftproof.adapter.findings.reproductions import (
     violation_symptom,
 )
 from raftproof.adapter.findings.saved import SavedSchedule, read_schedule
-from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.adapter.starting import AdapterOrCommand, is_command, require_importable, running
 from raftproof.adapter.suite.parts import EXPLORATIONS, ExplorationPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
 from raftproof.adapter.tapes.corpus import SavedCorpus
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError, unknown_name
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.merging import merge_findings
@@ -41,11 +43,10 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import Exploration
 from raftproof.tasks import tasks_on
 
-AdapterOrCommand = str | Sequence[str] | Adapter
-
 NEEDS_LOCAL_PROCESS = "the adapter must be a command that runs on this machine, without --ray"
 
 
+@checks_arguments
 def judge_adapter(
     command: AdapterOrCommand,
     *,
@@ -56,7 +57,7 @@ def judge_adapter(
     explore: Bounds | str | None = None,
     max_states: int | None = None,
     network: Network | str | None = None,
-    baseline: Path | None = None,
+    baseline: str | Path | None = None,
     allow: Collection[str] = (),
     coverage: Collection[str] = (),
     corpus: SavedCorpus | None = None,
@@ -76,7 +77,9 @@ def judge_adapter(
     function returns what it has found so far.
 
     Args:
-        command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
+        command: The command that starts the adapter (see docs/guides/adapter.md). For a Python library, you can
+            instead pass your subclass of `raftproof.kit.Server` or `EventLoopServer`, a function that creates a server
+            from a `Host`, or a `Cluster`. The servers then run in this process, where `timeout` does not apply.
         effort: How much testing to do: 2 is twice the default. It is measured in steps, not in time.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
@@ -100,7 +103,7 @@ def judge_adapter(
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
         timeout: How long to wait for each response from the adapter, in seconds.
-        workers: The number of adapters to run in parallel. The default is one per core.
+        workers: The number of adapters to run in parallel. The default is one per core for a command, and otherwise 1.
         ray: The address of a Ray cluster for the workers.
         progress: Called after each batch of runs, and for each new finding.
 
@@ -127,8 +130,12 @@ def judge_adapter(
     deadline = None if max_seconds is None else time.time() + max_seconds
     plan = SuitePlan(setup, servers, effort, methods, None, accepted(baseline, allow), fail_fast, deadline)
     plan = replace(plan, corpus=corpus) if corpus else plan
-    with recording_coverage(coverage, isinstance(command, Sequence) and ray is None) as recording:
+    if not is_command(command) and workers is None and ray is None:
+        workers = 1  # a debugger, a coverage tool or a mock would not see the servers in other processes
+    with recording_coverage(coverage, is_command(command) and ray is None) as recording:
         with running(command, timeout, recording) as adapter, tasks_on(workers, ray) as tasks:
+            if not is_command(command) and workers != 1:
+                require_importable(adapter)
             try:
                 capabilities = capabilities_of(adapter, setup.resized(servers or 3))
             except InconclusiveError as error:
@@ -145,7 +152,7 @@ def judge_adapter(
 def recording_coverage(packages: Collection[str], is_possible: bool) -> Iterator[CoverageRecording | None]:
     if packages and not is_possible:
         raise UsageError(f"cannot use --coverage: {NEEDS_LOCAL_PROCESS}")
-    if isinstance(packages, str) or not all(packages):
+    if not all(packages):
         raise UsageError(f"invalid --coverage {packages!r}: expected a list of package names")
     with TemporaryDirectory(prefix="raftproof-coverage-", ignore_cleanup_errors=True) as directory:
         yield CoverageRecording(Path(directory), tuple(packages)) if is_possible else None
@@ -168,17 +175,8 @@ def require_valid_selection(servers: int | None, only: Collection[str]) -> None:
             raise unknown_name("method", method, METHODS)
 
 
-def accepted(baseline: Path | None, allow: Collection[str]) -> tuple[BaselineEntry, ...]:
-    return (*(read_baseline(baseline) if baseline else ()), *entries_for(allow))
-
-
-@contextmanager
-def running(command: AdapterOrCommand, timeout: float, recording: CoverageRecording | None = None) -> Iterator[Adapter]:
-    if isinstance(command, Sequence):
-        with closing(AdapterProcess(command, timeout, recording)) as adapter:
-            yield adapter
-    else:
-        yield command
+def accepted(baseline: str | Path | None, allow: Collection[str]) -> tuple[BaselineEntry, ...]:
+    return (*(read_baseline(Path(baseline)) if baseline else ()), *entries_for(allow))
 
 
 def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:
@@ -202,11 +200,12 @@ def single_exploration(
     return ExplorationPart(exploration, exploration.must_reach, max_states=max_states)
 
 
+@checks_arguments
 def replay_schedule(
     command: AdapterOrCommand,
-    schedule: Path | SavedSchedule,
+    schedule: str | Path | SavedSchedule,
     *,
-    baseline: Path | None = None,
+    baseline: str | Path | None = None,
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> AdapterJudgement:
@@ -217,7 +216,7 @@ def replay_schedule(
 
     Args:
         command: The command that starts the adapter, the program that connects the library to raftproof. You can also
-            pass an adapter object, which runs in this process.
+            pass a server class, which runs in this process; see `judge_adapter`.
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.

@@ -25,7 +25,7 @@ from raftproof.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJu
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
-from raftproof.verdict import Verdict
+from raftproof.verdict import Verdict, report_module
 from raftproof.wording import counted, listed
 
 ENOUGH_STEPS = 30_000
@@ -129,6 +129,10 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     def _outcome(self) -> Verdict:
         outcome = super()._outcome
         return "vacuous" if outcome == "accept" and self.is_vacuous else outcome
+
+    def _stories(self) -> str:
+        report = report_module("findings.adapters").adapter_report(self)
+        return str(report_module("findings.text").stories_text(report))
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:

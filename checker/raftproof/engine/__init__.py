@@ -17,7 +17,7 @@ from raftproof.imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.engine.checking import check
-    from raftproof.engine.graph import TooManyStatesError, state_graph
+    from raftproof.engine.graph import TooManyStatesError
     from raftproof.engine.modes import MODES, Mode
     from raftproof.engine.result import (
         Counterexample,
@@ -48,7 +48,6 @@ __all__ = [
     "Unused",
     "check",
     "simulate",
-    "state_graph",
 ]
 
 __getattr__ = lazy_exports(

@@ -5,12 +5,13 @@ check the initial steps, run the search, decide liveness and deadlock, audit the
 """
 
 import gc
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any
 
+from raftproof.arguments import checks_arguments
 from raftproof.budget import (
     INTERRUPTED,
     OUT_OF_MEMORY,
@@ -45,9 +46,10 @@ NO_ACTION = "the model has no transition: no action changes an initial state; do
 NO_START = "every initial state violates the state constraint, so no action was explored"
 
 
+@checks_arguments
 def check(
     system: System,
-    properties: Sequence[Property],
+    properties: Property | Iterable[Property],
     *,
     mode: Mode | None = None,
     symmetry: bool = True,
@@ -121,7 +123,7 @@ def check(
 
 def run_check(
     system: System,
-    properties: Sequence[Property],
+    properties: Property | Iterable[Property],
     *,
     mode: Mode | None = None,
     symmetry: bool = True,
@@ -143,8 +145,8 @@ def run_check(
       this search includes every behaviour that the verdict covers.
     - `limits`: The fields of `SearchLimits`.
     """
-    if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
-        raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
+    if workers is not None and workers < 1:
+        raise UsageError(f"workers must be at least 1, not {workers}")
     properties = _with_reachability(properties)
     _require_decidable(system, properties)
     if mode is not None and mode not in MODES:
@@ -201,7 +203,7 @@ def _lacks_only_witness(engine: Engine) -> bool:
     return any(engine.inconclusive_reason == may_be_unreachable(checked.name) for checked in engine.monitor.properties)
 
 
-def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
+def _with_reachability(given: Property | Iterable[Property]) -> tuple[Property, ...]:
     """Return the properties, followed by their attached `Property.reachability` properties. Raises UsageError."""
     properties = (given,) if isinstance(given, Property) else tuple(given)
     require_distinct_names(properties)

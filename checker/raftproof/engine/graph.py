@@ -1,30 +1,21 @@
-"""All states and transitions of a small system as a graph.
+"""All states and transitions of a small system. `raftproof.report.graph` turns them into a networkx graph.
 
-The system is explored twice. The BFS comes first: it is fast, so a system with too many states is refused
-early. Then a search in plain Python builds the graph, and the two must agree on its size. A model of
-`shared_variables` is explored only in plain Python, because it may have several initial states, and has no symmetry.
+The search is plain Python, because a graph that is small enough to look at takes less time than compiling bfs mode.
 """
 
+from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import replace
-from itertools import count
-from typing import TYPE_CHECKING, Any
+from functools import cache
+from typing import NamedTuple
 
-from raftproof.budget import SearchLimits, SearchProgress
+from raftproof.budget import Budget, SearchLimits, SearchProgress
 from raftproof.engine.monitor import StateEvaluator
-from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.result import GlobalState
+from raftproof.engine.result import Event, GlobalState
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.symmetry import Symmetry
+from raftproof.engine.symmetry import Permutation, Symmetry
 from raftproof.errors import UsageError
-from raftproof.model import DEFER, Deferral, Process, Property, PropertyKind, Step, System
-from raftproof.model.actions import variables_of
+from raftproof.model import Property, PropertyKind, System
 from raftproof.model.properties import RAISED
-
-if TYPE_CHECKING:
-    import networkx as nx
-
-    from raftproof.engine.bfs.search import BfsSearch
 
 
 class TooManyStatesError(UsageError):
@@ -37,159 +28,119 @@ class TooManyStatesError(UsageError):
         self.states = states
 
 
-def state_graph(
-    system: System,
-    properties: Sequence[Property] = (),
-    *,
-    symmetry: bool = True,
-    max_states: int | None = 10_000,
-    progress: Callable[[SearchProgress], None] | None = None,
-) -> "nx.MultiDiGraph[int]":
-    """Return all reachable states of a system and all transitions between them.
+class Transition(NamedTuple):
+    """An event that leads from one state to another. The states are given by their numbers."""
 
-    Each node of the graph stands for a state. Nodes are numbered from 0 in breadth-first order, so the initial states
-    come first. Each node has these attributes:
+    source: int
+    target: int
+    event: Event
 
-    - `state`: a GlobalState.
-    - `depth`: the number of steps from the nearest initial state.
-    - `initial`: whether the state is an initial state.
-    - `cut_off`: whether the search went no further because the state is out of bounds. You set these bounds with
-      `shared_variables(constraint=...)`.
-    - `violates`: the names of the invariants that the state violates. If a step from this state raises an exception,
-      the state also violates the built-in property "No Exception". Violations do not stop the search.
 
-    Each edge stands for a transition. Its `event` attribute says what happened, such as the delivery of a message. Each
-    edge has a unique number, starting from 0, which is its networkx key. Events that change nothing or raise an
-    exception have no edge.
+class GraphSearch:
+    """A breadth-first search that keeps every state and transition, and does not stop at a violation.
 
-    With symmetry reduction, states that differ only in process names share one node. The node stores whichever state
-    was found first. So if you replay an edge's event, you may get the target node's state with its processes renamed.
+    With symmetry reduction, it keeps the first state that it finds in each orbit.
 
-    The graph itself has the attributes `symmetry` (whether symmetry reduction was used), `all_states` (the number of
-    states before that reduction) and `network` (the kind of network, as a string).
-
-    Args:
-        system: The model.
-        properties: The invariants (see `always`) to check in each state. Other kinds of property are ignored.
-        symmetry: Whether to use symmetry reduction. This has no effect unless the system defines `permute`.
-        max_states: The maximum number of states, or None for no limit.
-        progress: Called with a `SearchProgress` a few times per second.
-
-    Returns:
-        The complete state graph, as a networkx `MultiDiGraph`.
-
-    Raises:
-        TooManyStatesError: There are more than `max_states` states.
-        ModelError: The system cannot be explored.
-
-    Examples:
-        >>> from raftproof import Step, System
-        >>> class Switch:
-        ...     def initial(self, pid): return False
-        ...     def inputs(self, is_on): return ("flip",)
-        ...     def step(self, is_on, input): return Step(not is_on)
-        >>> list(state_graph(System([Switch()])).edges())
-        [(0, 1), (1, 0)]
+    Attributes:
+        states: The states, in the order in which they were found. The position of a state is its number.
+        depths: For each state, the number of steps from the nearest initial state.
+        violations: For each state, the names of the invariants that the state or one of its permutations violates.
+        all_states: The number of states before symmetry reduction.
     """
-    if not isinstance(symmetry, bool):
-        raise UsageError(f"symmetry must be True or False, not {symmetry!r}")
-    import networkx as nx  # slow to import
 
-    invariants = [
-        StateEvaluator(each) for each in properties if each.kind is PropertyKind.ALWAYS and each.over != "step"
-    ]
-    graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(symmetry=False, all_states=0, network=system.network.value)
-    if variables_of(system):
-        _fill(graph, Semantics(system), Symmetry(system, False), invariants, max_states)
-        graph.graph["all_states"] = len(graph)
-        return graph
-    search = _explored(system, symmetry, max_states, progress)
-    graph.graph.update(symmetry=search.symmetry.is_used, all_states=search.all_states)
-    _fill(graph, Semantics(system), search.symmetry, invariants)
-    if (graph.number_of_nodes(), graph.number_of_edges()) != (search.states, search.transitions):
-        search.symmetry.refuse("a state has more transitions than its permutations")
-    return graph
+    def __init__(
+        self,
+        system: System,
+        properties: Sequence[Property],
+        symmetry: bool,
+        max_states: int | None,
+        progress: Callable[[SearchProgress], None] | None,
+    ) -> None:
+        self.symmetry = Symmetry(system, symmetry)
+        self.states: list[GlobalState] = []
+        self.depths: list[int] = []
+        self.violations: list[tuple[str, ...]] = []
+        self.transitions: list[Transition] = []
+        self.all_states = 0
+        self._semantics = Semantics(system)
+        self._max_states = max_states
+        self._budget = Budget(SearchLimits(max_states=max_states), progress)
+        self._invariants = [
+            StateEvaluator(checked)
+            for checked in properties
+            if checked.kind is PropertyKind.ALWAYS and checked.over != "step"
+        ]
+        self._numbers: dict[GlobalState, int] = {}
+        self._first_vectors: set[GlobalState] = set()
+        # Many states differ only in their network. Such states share the work that grows with the permutations.
+        self._normalizers = cache(self._find_normalizers)
+        self._violated = cache(self._find_violated)
 
+    def run(self) -> None:
+        """Explore the system. Raises TooManyStatesError, and ModelError if the declared symmetry is wrong."""
+        for state in self._semantics.initial_states():
+            self._number(state, 0)
+        for source, state in enumerate(self.states):  # the list grows during the loop
+            for successor in self._semantics.successors(state):
+                if successor.state is None and RAISED not in self.violations[source]:
+                    self.violations[source] += (RAISED,)
+                if successor.state is not None and successor.state != state:
+                    target = self._number(successor.state, self.depths[source] + 1)
+                    self.transitions.append(Transition(source, target, successor.event))
+            self._report_progress(source)
+        if self.symmetry.is_used:  # this comes last, so that it does not delay the refusal of a large system
+            self.symmetry.verify_initial(self.states[0])
+            for state in self.states:
+                self._verify_symmetry(state)
+                self._report_progress(len(self.states) - 1)
 
-def _explored(
-    system: System, symmetry: bool, max_states: int | None, progress: Callable[[SearchProgress], None] | None
-) -> "BfsSearch":
-    from raftproof.engine.bfs.search import BfsSearch  # slow to import
+    def _report_progress(self, expanded: int) -> None:
+        waiting = len(self.states) - expanded - 1
+        self._budget.require_within_limits(len(self.states), len(self.transitions), self.depths[expanded], waiting)
 
-    search = BfsSearch(
-        without_raising(system), (), SearchOptions(SearchLimits(max_states=max_states), progress, symmetry)
-    )
-    search.run()
-    if max_states is not None and search.states > max_states:
-        raise TooManyStatesError(search.states, max_states)
-    return search
+    def _number(self, state: GlobalState, depth: int) -> int:
+        """Return the number of a state, which it shares with its permutations. Add the state if it is new."""
+        if state in self._numbers:
+            return self._numbers[state]
+        vector = state._replace(network=frozenset())
+        normalizers = self._normalizers(vector)
+        normal_forms = {self.symmetry.state(state, names) for names in normalizers}
+        number = self._numbers.get(next(iter(normal_forms)), len(self.states))
+        if number == len(self.states):
+            if self._max_states is not None and number >= self._max_states:
+                raise TooManyStatesError(number + 1, self._max_states)
+            self.states.append(state)
+            self.depths.append(depth)
+            self.violations.append(self._violated(vector))
+            self.all_states += len(self.symmetry.permutations) * len(normal_forms) // len(normalizers)
+        self._numbers.update(dict.fromkeys((state, *normal_forms), number))
+        return number
 
+    def _find_normalizers(self, vector: GlobalState) -> list[Permutation]:
+        """Return the permutations that turn a vector (a state without messages) into the first one of its orbit.
 
-def without_raising(system: System) -> System:
-    wrapped = {id(process): NonRaisingProcess(process) for process in system.processes}
-    return replace(system, processes=[wrapped[id(process)] for process in system.processes])
+        They turn all states of an orbit into the same few states, which therefore identify the orbit.
+        """
+        permuted = {names: self.symmetry.state(vector, names) for names in self.symmetry.permutations}
+        if self._first_vectors.isdisjoint(permuted.values()):
+            self._first_vectors.add(vector)
+        return [names for names, image in permuted.items() if image in self._first_vectors]
 
+    def _find_violated(self, vector: GlobalState) -> tuple[str, ...]:
+        if not self._invariants:
+            return ()
+        orbit = [self.symmetry.state(vector, names) for names in self.symmetry.permutations]
+        return tuple(each.property.name for each in self._invariants if not all(map(each.is_true_everywhere, orbit)))
 
-class NonRaisingProcess:
-    """A process without the steps that raise, as these would end the search early."""
+    def _verify_symmetry(self, state: GlobalState) -> None:
+        """Raise AsymmetryError unless permuting a state permutes its successors. A wrong `permute` hides states."""
+        successors = self._successors(state)
+        for number in self.symmetry.step_probes:
+            names = self.symmetry.permutations[number]
+            expected = Counter(after and self.symmetry.state(after, names) for after in successors)
+            if Counter(self._successors(self.symmetry.state(state, names))) != expected:
+                self.symmetry.refuse("a state has other transitions than its permutations")
 
-    def __init__(self, process: Process) -> None:
-        self._process = process
-        self.initial = process.initial
-        self.inputs = process.inputs
-
-    def step(self, state: Any, input: Any) -> Step | Deferral | None:
-        try:
-            return self._process.step(state, input)
-        except MemoryError:
-            raise
-        except Exception:
-            return DEFER
-
-
-def _fill(
-    graph: "nx.MultiDiGraph[int]",
-    semantics: Semantics,
-    symmetry: Symmetry,
-    invariants: Sequence[StateEvaluator],
-    max_states: int | None = None,
-) -> None:
-    states: list[GlobalState] = []
-    numbers: dict[GlobalState, int] = {}
-    edges = count()
-    variables = variables_of(semantics.system)
-
-    def number(state: GlobalState, depth: int) -> int:
-        """Return the number of a state, which it shares with its permutations; add a node if it is new."""
-        if state not in numbers:
-            alike = (symmetry.state(state, names) for names in symmetry.permutations)
-            numbers[state] = next((numbers[other] for other in alike if other in numbers), len(states))
-            if numbers[state] == len(states):
-                if max_states is not None and len(states) >= max_states:
-                    raise TooManyStatesError(len(states) + 1, max_states)
-                graph.add_node(
-                    len(states),
-                    state=state,
-                    depth=depth,
-                    initial=depth == 0,
-                    cut_off=variables is not None and variables.is_cut_off(state.processes[0]),
-                    violates=_violated(invariants, symmetry, state),
-                )
-                states.append(state)
-        return numbers[state]
-
-    for state in semantics.initial_states():
-        number(state, 0)
-    for source, state in enumerate(states):  # the list grows during the loop
-        node = graph.nodes[source]
-        for successor in semantics.successors(state):
-            after = successor.state
-            if after is None and RAISED not in node["violates"]:
-                node["violates"] = (*node["violates"], RAISED)
-            if after is not None and after != state:
-                graph.add_edge(source, number(after, node["depth"] + 1), key=next(edges), event=successor.event)
-
-
-def _violated(invariants: Sequence[StateEvaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
-    orbit = [symmetry.state(state, names) for names in symmetry.permutations]
-    return tuple(each.property.name for each in invariants if not all(map(each.is_true_everywhere, orbit)))
+    def _successors(self, state: GlobalState) -> list[GlobalState | None]:
+        """Return the other states that one event can lead to, and None for each event that raises an exception."""
+        return [successor.state for successor in self._semantics.successors(state) if successor.state != state]

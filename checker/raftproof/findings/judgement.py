@@ -8,7 +8,7 @@ from typing import Generic, NamedTuple
 from raftproof.findings.merging import Finding, R
 from raftproof.findings.symptoms import FaultClass
 from raftproof.judgement import Judgement, with_gaps
-from raftproof.wording import counted, listed
+from raftproof.wording import counted, listed, printable
 
 FINDING_NOUNS: Mapping[FaultClass, str] = {
     "safety": "safety violation",
@@ -33,7 +33,7 @@ class SkippedPart(NamedTuple):
 
 @dataclass(frozen=True)
 class SuiteJudgement(Judgement, Generic[R]):
-    """The result of a test suite. `violation` comes from the first finding, and `str()` lists all findings.
+    """The result of a test suite. `violation` comes from the first finding, and `str()` tells the story of each.
 
     Attributes:
         findings: One finding per root cause, the most severe first.
@@ -65,6 +65,15 @@ class SuiteJudgement(Judgement, Generic[R]):
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
         }.get(self.verdict, with_gaps("no problems found", gaps))
+
+    def __str__(self) -> str:
+        overview = super().__str__()
+        stories = self._stories() if self.findings else ""
+        return f"{overview}\n\n{stories}\n\n{printable(self.headline)}" if stories else overview
+
+    def _stories(self) -> str:
+        """Return the steps that lead to each finding, if the judge knows them."""
+        return ""
 
     def _lines(self) -> Iterator[str]:
         yield self.headline

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from raftproof.arguments import checks_arguments
 from raftproof.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.errors import UsageError, unknown_name
 from raftproof.history.catalogue import require_names
@@ -43,6 +44,7 @@ from raftproof.history.sequential import SequentialSearch
 from raftproof.history.shrinking import explain
 from raftproof.history.watches.search import WatchSearch
 from raftproof.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
+from raftproof.lines import Record
 
 MAX_CONFIGURATIONS = 2_000_000
 """The default limit on the configurations that a search may visit. Most histories need only thousands."""
@@ -70,15 +72,16 @@ WATCHES_NOT_CHECKED = Doubt(
 )
 
 
+@checks_arguments
 def judge_history(
-    source: str | Path | Iterable[ClientEvent],
+    source: str | Path | Iterable[Record | ClientEvent],
     *,
     format: str | None = None,
     model: str | Model | None = None,
     consistency: str | None = None,
     initial: Any = UNKNOWN,
     independent: bool | None = None,
-    allow: Collection[str] = (),
+    allow: str | Collection[str] = (),
     shrink: bool = True,
     max_configurations: int | None = MAX_CONFIGURATIONS,
     max_seconds: float | None = None,
@@ -89,7 +92,8 @@ def judge_history(
 
     Args:
         source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
-            directory from etcd's robustness tests, or an iterable of events.
+            directory from etcd's robustness tests, or an iterable of records. A record is a dict with the same content
+            as a line of the format "json" (see docs/reference/histories.md), or else a `ClientEvent`.
         format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
         model: How the store should behave: a name from `MODELS`, such as "register", or your own `Model`. By default,
             the checker picks a model that suits the history's format and operations.
@@ -121,13 +125,13 @@ def judge_history(
             `is_read` returns True.
 
     Examples:
-        >>> events = [
-        ...     ClientEvent("invoke", 0, "write", value=1),
-        ...     ClientEvent("ok", 0, "write"),
-        ...     ClientEvent("invoke", 1, "read"),
-        ...     ClientEvent("ok", 1, "read", result=None),
+        >>> records = [
+        ...     {"type": "invoke", "process": 0, "f": "write", "value": 1},
+        ...     {"type": "ok", "process": 0, "f": "write"},
+        ...     {"type": "invoke", "process": 1, "f": "read"},
+        ...     {"type": "ok", "process": 1, "f": "read", "result": None},
         ... ]
-        >>> judgement = judge_history(events, model="register")
+        >>> judgement = judge_history(records, model="register")
         >>> judgement.verdict
         'reject'
         >>> print(judgement.impossible)

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
-from raftproof.errors import FormatError
+from raftproof.errors import RECORDS, FormatError, UsageError
 from raftproof.history.catalogue import (
     ALIASES,
     FORMATS,
@@ -38,9 +38,11 @@ from raftproof.history.models.base import Model, SingleValueModel
 from raftproof.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
 from raftproof.history.refusals import Refusal, refusal_of
 from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
-from raftproof.lines import open_lines
+from raftproof.lines import Lines, Record, RecordLines, open_lines
 from raftproof.saved_files import FileKind, explain_wrong_kind
 from raftproof.wording import listed, listed_briefly
+
+RECORD_FORMATS = ("json", "jepsen-json")
 
 
 class ValueText(str):
@@ -56,7 +58,7 @@ class LoadedHistory(NamedTuple):
 
 
 def load(
-    source: str | Path | Iterable[ClientEvent],
+    source: str | Path | Iterable[ClientEvent | Record],
     format: str | None,
     model: str | Model | None,
     initial: Any,
@@ -66,7 +68,7 @@ def load(
     if isinstance(source, str | Path):
         loaded = read_file(source, format, model, independent)
     else:
-        loaded = read_events(source, format or "edn", model)
+        loaded = read_values(source, format, model, independent)
     history = loaded.history
     if not (history.events or history.other_processes or history.other_lines):
         raise FormatError(history.name, 0, NO_OPERATIONS)
@@ -100,25 +102,40 @@ def read_file(
         )
     path = history_file(Path(source), given_format) if os.path.isdir(source) else source
     with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:
-        if not lines.peek():
-            raise lines.error(NO_OPERATIONS, 0)
-        require_no_trace(lines)
         history = ClientHistory(lines.name, independent=independent)
         if os.path.isdir(source):
             history.doubts += unread_files(Path(source))
-        format = given_format or format_of(lines)
-        if not given_format:
-            history.assumptions.append(f"the format is {format}, as detected from the first line")
-        try:
-            return with_model(history, FORMATS[format].read(lines, history), format, given_model)
-        except FormatError as error:
-            hint = "" if given_format else f" (read as --format {format})"
-            raise lines.error(error.what + hint, error.line) from None
+        return read_lines(lines, history, given_format, given_model)
 
 
-def read_events(source: Iterable[ClientEvent], format: str, given_model: str | Model | None) -> LoadedHistory:
-    events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in source)
-    return with_model(ClientHistory("events"), events, format, given_model)
+def read_lines(
+    lines: Lines, history: ClientHistory, given_format: str | None, given_model: str | Model | None
+) -> LoadedHistory:
+    if not lines.peek():
+        raise lines.error(NO_OPERATIONS, 0)
+    require_no_trace(lines)
+    format = given_format or format_of(lines)
+    if not given_format:
+        history.assumptions.append(f"the format is {format}, as detected from the first line")
+    try:
+        return with_model(history, FORMATS[format].read(lines, history), format, given_model)
+    except FormatError as error:
+        hint = "" if given_format else f" (read as --format {format})"
+        raise lines.error(error.what + hint, error.line) from None
+
+
+def read_values(
+    source: Iterable[ClientEvent | Record], format: str | None, model: str | Model | None, independent: bool | None
+) -> LoadedHistory:
+    """Read a history that is in memory, either as events or as the records of a JSON format."""
+    values = list(source)
+    if all(isinstance(value, ClientEvent) for value in values):
+        given = cast(list[ClientEvent], values)
+        events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in given)
+        return with_model(ClientHistory("events"), events, format or "edn", model)
+    if format not in (None, *RECORD_FORMATS):
+        raise UsageError(f"invalid format {format!r} for records: expected {listed(RECORD_FORMATS, 'or')}")
+    return read_lines(RecordLines(values), ClientHistory(RECORDS, independent=independent), format, model)
 
 
 def with_model(

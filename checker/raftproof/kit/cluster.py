@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from raftproof.arguments import checks_arguments
 from raftproof.kit.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.failures import describe_failure
@@ -16,6 +17,7 @@ from raftproof.kit.timers import ObservedLoopServer, measure_timing
 from raftproof.version import __version__
 
 
+@checks_arguments
 class Cluster:
     """A simulated cluster of `Server` objects, through which raftproof tests a Raft library written in Python.
 
@@ -30,6 +32,11 @@ class Cluster:
         self.name = name
         self._new_server = new_server
         self.members: dict[str, ObservedServer] = {}
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A worker process begins its own runs, so it needs no servers or messages, which may be unpicklable."""
+        of_this_run = ("_sent", "_distinct", "_dumper")
+        return {name: value for name, value in vars(self).items() if name not in of_this_run} | {"members": {}}
 
     def ask(self, request: Mapping[str, Any]) -> Json:
         """Execute one request of the adapter protocol, and return the response."""
@@ -85,6 +92,8 @@ class Cluster:
 
     def _member(self, name: str, messages: Messages) -> ObservedServer:
         server = self._new_server(Host(name, self._begun))
+        if not isinstance(server, Server):
+            raise TypeError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
         has_pending_writes = self._begun.get("pending_writes", False)
         if isinstance(server, EventLoopServer):
             return ObservedLoopServer(server, messages, server.timing or self._timing, has_pending_writes)

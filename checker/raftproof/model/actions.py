@@ -17,6 +17,7 @@ from pathlib import Path
 from types import GeneratorType
 from typing import Any, Literal, NamedTuple, get_args
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import ModelError, UsageError, unknown_name
 from raftproof.model.equality import KnownValues
 from raftproof.model.process import DEFER, ActionChoice, Step, Value
@@ -139,6 +140,7 @@ def listed(states: Iterable[Value], source: str) -> list[Value]:
     return found
 
 
+@checks_arguments
 def shared_variables(
     initial: Value | Iterable[Value],
     actions: Mapping[str, Action],
@@ -174,8 +176,8 @@ def shared_variables(
         The system, for `check`, `simulate` or `explorer`.
 
     Raises:
-        ModelError: There is no initial state, `actions` is not a mapping of names to functions, or `fairness` or
-            `constraint` is invalid.
+        ModelError: There is no initial state, or an initial state or `fairness` is invalid.
+        UsageError: An argument has the wrong type.
 
     Examples:
         >>> from raftproof import always, check, eventually
@@ -192,13 +194,6 @@ def shared_variables(
         >>> result.verdict, result.states, result.cut_off
         ('holds', 4, 1)
     """
-    if not isinstance(actions, Mapping):
-        raise ModelError(f"the actions are {actions!r}: expected a dict of names and functions")
-    for name, action in actions.items():
-        if not isinstance(name, str) or not callable(action):
-            raise ModelError(f"invalid action {name!r}: {action!r}: expected a name, and a function of the state")
-    if constraint is not None and not callable(constraint):
-        raise ModelError(f"invalid constraint {constraint!r}: expected a function that takes a state")
     process = SharedVariables(initial_states(initial), actions, fair_actions(fairness, tuple(actions)), constraint)
     return System([process], fair_inputs=True)
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import ModelError
 
 
@@ -16,6 +17,7 @@ def _nothing(state: Any) -> None:
     """By default, no further fact is remembered."""
 
 
+@checks_arguments
 @dataclass(frozen=True)
 class Voting:
     """Describes how a protocol votes: in each round (term or ballot), a process wins by collecting `quorum` votes.
@@ -57,6 +59,7 @@ class Voting:
             raise ModelError(f"invalid quorum {self.quorum!r}: expected a positive integer, or None")
 
 
+@checks_arguments
 @dataclass(frozen=True)
 class Clock:
     """Tells the checker which round (term, ballot or view) a process is in.
@@ -103,9 +106,3 @@ class Clock:
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """
-
-    def __post_init__(self) -> None:
-        if not callable(self.round_of):
-            raise ModelError(f"invalid clock {self.round_of!r}: expected a function from a state to its round")
-        if not isinstance(self.voting, Voting | None):
-            raise ModelError(f"invalid voting {self.voting!r}: expected Voting(vote_of, leads), or None")

@@ -10,7 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from raftproof.errors import ModelError, RaftproofError
+from raftproof.arguments import checks_arguments
+from raftproof.errors import ModelError, RaftproofError, UsageError
 from raftproof.model.process import as_named
 from raftproof.model.system import is_hashable
 
@@ -103,16 +104,16 @@ class Property:
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
-            raise ValueError(f"a property cannot be named {self.name!r}: give it a name of its own")
+            raise UsageError(f"a property cannot be named {self.name!r}: give it a name of its own")
         for function in (self.function, *filter(None, (self.view, self.ghost_view, self.explain, self.unfair))):
             if not callable(function):
-                raise ValueError(f"property {self.name!r}: expected a function, not {function!r}")
+                raise UsageError(f"property {self.name!r}: expected a function, not {function!r}")
         if self.over not in get_args(Scope):
-            raise ValueError(f"property {self.name!r}: over={self.over!r} is none of {', '.join(get_args(Scope))}")
+            raise UsageError(f"property {self.name!r}: over={self.over!r} is none of {', '.join(get_args(Scope))}")
         if self.over == "step" and self.kind.needs_all_states:
-            raise ValueError(f'property {self.name!r}: a goal is a set of states, over="step" is not possible')
+            raise UsageError(f'property {self.name!r}: a goal is a set of states, over="step" is not possible')
         if self.over == "step" and (self.view or self.ghost_view):
-            raise ValueError(f"property {self.name!r}: a predicate over steps has no views")
+            raise UsageError(f"property {self.name!r}: a predicate over steps has no views")
 
     @property
     def goal_scope(self) -> str | None:
@@ -193,6 +194,7 @@ def truth_value(answer: Any, source: str) -> bool:
     return bool(answer)
 
 
+@checks_arguments
 def always(
     name: str,
     predicate: Predicate,
@@ -225,7 +227,7 @@ def always(
         The property, for `check` or `simulate`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> exclusive = always("One Holder", lambda a, b: not (a == b == "holding"), over="pair")
@@ -235,6 +237,7 @@ def always(
     return Property(name, PropertyKind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
 
 
+@checks_arguments
 def always_step(
     name: str,
     predicate: Callable[[Any, Any, Any], bool],
@@ -263,7 +266,7 @@ def always_step(
         The property, for `check` or `simulate`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> from raftproof import Step
@@ -274,6 +277,7 @@ def always_step(
     return Property(name, PropertyKind.ALWAYS, "step", predicate, source, symmetric=symmetric, explain=explain)
 
 
+@checks_arguments
 def sometimes(
     name: str,
     predicate: Predicate,
@@ -309,7 +313,7 @@ def sometimes(
         The property, for `check` or `simulate`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> sometimes("The lock is taken", lambda state: state == "holding").predicate("holding")
@@ -318,6 +322,7 @@ def sometimes(
     return Property(name, PropertyKind.SOMETIMES, over, predicate, source, view, ghost_view, symmetric)
 
 
+@checks_arguments
 def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
     """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
 
@@ -341,7 +346,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> recoverable("Can Finish", lambda state: state == "done").goal_scope
@@ -350,6 +355,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
     return Property(name, PropertyKind.RECOVERABLE, over, goal, source)
 
 
+@checks_arguments
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Return a property that checks for deadlocks: states in which the system is stuck.
 
@@ -367,7 +373,7 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> no_deadlock(unless=lambda state: state == "done").name
@@ -376,6 +382,7 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
     return Property(name, PropertyKind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
 
 
+@checks_arguments
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
@@ -401,7 +408,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> eventually("Finishes", lambda state: state == "done", unfair=lambda input: input == "crash").goal_scope
@@ -410,6 +417,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair)
 
 
+@checks_arguments
 def eventually_always(
     name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
 ) -> Property:
@@ -430,7 +438,7 @@ def eventually_always(
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> from raftproof import check, shared_variables
@@ -441,6 +449,7 @@ def eventually_always(
     return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair, stays=True)
 
 
+@checks_arguments
 def always_eventually(
     name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
 ) -> Property:
@@ -465,7 +474,7 @@ def always_eventually(
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> from raftproof import check, shared_variables
@@ -479,6 +488,7 @@ def always_eventually(
     return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair, recurs=True)
 
 
+@checks_arguments
 def leads_to(
     name: str, trigger: Predicate, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
 ) -> Property:
@@ -497,7 +507,7 @@ def leads_to(
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments are incompatible.
+        UsageError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").reachability.name

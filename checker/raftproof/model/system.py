@@ -5,9 +5,10 @@ import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
+from raftproof.arguments import require_type
 from raftproof.errors import ModelError
 from raftproof.model.clock import Clock
 from raftproof.model.discarded_steps import refuse_discarded_steps
@@ -205,7 +206,8 @@ def labelled(constraint: ActionConstraint) -> LabelledConstraint:
 class System:
     """The model to check: a fixed set of processes, and the network that connects them.
 
-    Raises ModelError if a field is invalid.
+    Raises ModelError if a process, the constraint or the clock is invalid, and UsageError if another field
+    has the wrong type.
     """
 
     processes: Sequence[Process]
@@ -289,6 +291,7 @@ class System:
         return self.lossy or self.network is Network.DUPLICATING
 
     def __post_init__(self) -> None:
+        require_type("processes", self.processes, Sequence[Any])
         if not self.processes:
             raise ModelError("a system needs at least one process")
         for pid, process in enumerate(self.processes):
@@ -304,15 +307,12 @@ class System:
             require_method("the constraint", self.constraint, "observe", ("ghost", "pid", "before", "input", "step"))
             if self.constraint.initial is None:
                 raise ModelError("a constraint's ghost cannot be None; begin with () instead")
+        for field in fields(System)[1:]:  # the processes are checked above
+            require_type(field.name, getattr(self, field.name), field.type)
         require_usable_clock(self)
-        if not isinstance(self.network, Network):
-            names = ", ".join(f"Network.{each.name}" for each in Network)
-            raise ModelError(f"network must be one of {names}, not {self.network!r}")
 
 
 def require_usable_clock(system: System) -> None:
-    if not isinstance(system.clock, Clock | None):
-        raise ModelError(f"invalid clock {system.clock!r}: expected Clock(round_of)")
     if system.clock and system.network is not Network.DUPLICATING:
         raise ModelError("a system with a clock needs Network.DUPLICATING: remove the clock for other networks")
     if system.clock and system.abstraction_key is None:

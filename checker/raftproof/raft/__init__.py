@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from raftproof.imports import lazy_exports
 
 if TYPE_CHECKING:
+    from raftimpl.core.raft import Raft
     from raftproof.raft.bounds import Bounds
     from raftproof.raft.check.route import check_raft
     from raftproof.raft.labels import RaftLabels
@@ -27,6 +28,7 @@ __all__ = [
     "SAFETY",
     "Bounds",
     "Mutant",
+    "Raft",
     "RaftLabels",
     "check_raft",
     "mutant_named",

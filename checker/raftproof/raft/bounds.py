@@ -21,12 +21,14 @@ from typing import Any
 import msgspec
 
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.own_quorums import names_servers, require_rules, with_quorums
 from raftproof.wording import counted
 
 
+@checks_arguments
 @dataclass(frozen=True)
 class Bounds:
     """The bounds of a cluster model. The model checker explores every behaviour within these bounds.
@@ -322,10 +324,6 @@ def number_faults(bounds: Bounds) -> Iterator[str]:
 
 
 def choice_faults(bounds: Bounds) -> Iterator[str]:
-    for flag in fields(Bounds):
-        value = getattr(bounds, flag.name)
-        if flag.type is bool and type(value) is not bool:
-            yield f"invalid {flag.name} {value!r}: expected true or false"
     if bounds.network is Network.DUPLICATING and not bounds.lossy:
         yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
     if bounds.crash_points and not bounds.crashes:

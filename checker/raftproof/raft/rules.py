@@ -27,7 +27,7 @@ Variant = str | type[Raft] | None
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
-AUDITED_CORE = "4532f32d8747c851ef85a97ba3779801033adb573a5d8e2b3e2b74d7510b17e3"
+AUDITED_CORE = "f551a3bbee88af4dbc81f94f94f8652e8d25516a98d9b70834abde8b2e82cd40"
 """The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
 
 Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.

@@ -25,15 +25,16 @@ def words_of(name: str) -> list[str]:
     return re.split(r"[\s_-]+", name.strip().lower())
 
 
-def select_properties(properties: Iterable[Property], names: Sequence[str] | None) -> list[Property]:
+def select_properties(properties: Iterable[Property], names: Sequence[str | Property] | None) -> list[Property]:
     """Return the named properties, by default all. Raises UsageError for an unknown name.
 
-    Reachability properties are always included, so that nothing holds vacuously.
+    Reachability properties are always included, so that nothing holds vacuously. A `Property` among the `names` is
+    the user's own: it selects none of `properties`.
     """
     known = {each.name: each for each in properties}
     if not names:
         return list(known.values())
     must_reach = [name for name, each in known.items() if each.kind is PropertyKind.SOMETIMES]
     advice = "within these bounds, expected one of " + ", ".join(name for name in known if name not in must_reach)
-    wanted = [property_name(name, known, advice) for name in names]
+    wanted = [property_name(name, known, advice) for name in names if isinstance(name, str)]
     return [each for name, each in known.items() if name in wanted or name in must_reach]

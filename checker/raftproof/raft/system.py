@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.arguments import checks_arguments
 from raftproof.engine.symmetry import Permutation
 from raftproof.model import FORBID, Deliver, LabelledConstraint, Network, Prohibition, Step, System
 from raftproof.raft.bounds import Bounds
@@ -32,12 +33,13 @@ from raftproof.raft.symmetry import (
 )
 
 
-def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
+@checks_arguments
+def raft_system(bounds: Bounds, rules: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
     """Return a system for `check` or `simulate`, in which each server runs the real Raft implementation.
 
     Args:
         bounds: The cluster size, the kind of network, and the limits on terms, writes, crashes and other events.
-        variant: The class that implements Raft's rules: `Raft` itself, a mutant's `variant`, or your own subclass.
+        rules: The class that implements Raft's rules: `Raft` itself, a mutant's `variant`, or your own subclass.
         process: The class that wraps each server in the model. It passes inputs to the server, and carries out the
             server's outputs, such as disk writes and messages.
 
@@ -45,7 +47,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         The system. Each of its states consists of one `ModelNode` per server, the network and the `HistoryVariables`.
 
     Raises:
-        UsageError: The constructor of `variant` refuses the bounds.
+        UsageError: The constructor of `rules` refuses the bounds.
 
     Examples:
         >>> from raftproof.engine import check
@@ -54,7 +56,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         >>> check(raft_system(bounds), raft_properties(bounds), mode="reference").verdict
         'holds'
     """
-    raft = bounds.raft(variant)
+    raft = bounds.raft(rules)
     voter = process(raft, bounds, bounds.cut)
     spare = process(raft, bounds, bounds.cut)  # another object, so that symmetry never swaps the two
     return System(

@@ -2,8 +2,8 @@
 
 `narration` describes a behaviour in English, and `drawing` draws it. The other modules render the narration and the
 drawing: `steps_text` for the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page.
-`text` formats the verdict of a check, `proofs` the reports of proofs, and `graph` exports state graphs. `raftproof.cli`
-composes the report of each command from these.
+`text` formats the verdict of a check, `proofs` the reports of proofs, and `junit` writes JUnit XML. `graph` builds
+state graphs, and `graph_files` exports them. `raftproof.cli` composes the report of each command from these.
 """
 
 from typing import TYPE_CHECKING
@@ -13,7 +13,8 @@ from raftproof.imports import lazy_exports
 if TYPE_CHECKING:
     from raftproof.report.description import assert_holds, describe
     from raftproof.report.document import SCHEMA, itf_document, result_document
-    from raftproof.report.graph import dot, graphml, labelled_graph
+    from raftproof.report.graph import StateGraph, state_graph
+    from raftproof.report.graph_files import dot, graphml
     from raftproof.report.labels import Labels, PlainLabels
     from raftproof.report.text import result_text
 
@@ -21,14 +22,15 @@ __all__ = [
     "SCHEMA",
     "Labels",
     "PlainLabels",
+    "StateGraph",
     "assert_holds",
     "describe",
     "dot",
     "graphml",
     "itf_document",
-    "labelled_graph",
     "result_document",
     "result_text",
+    "state_graph",
 ]
 
-__getattr__ = lazy_exports(__name__, __all__, ("labels", "text", "description", "document", "graph"))
+__getattr__ = lazy_exports(__name__, __all__, ("labels", "text", "description", "document", "graph_files", "graph"))

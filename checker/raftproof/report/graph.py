@@ -1,131 +1,135 @@
-"""Exports state graphs as GraphML, with all attributes, and as DOT for Graphviz."""
+"""`state_graph`: all states and transitions of a small system, as a networkx graph."""
 
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Collection, Sequence
+from typing import TYPE_CHECKING, Any
 
+import networkx as nx
+
+from raftproof.arguments import checks_arguments
+from raftproof.budget import SearchProgress
 from raftproof.engine import Event, GlobalState
-from raftproof.model import Network
-from raftproof.report.labels import ActionLabels, Labels, event_text, fields_of
-from raftproof.wording import counted, printable
+from raftproof.engine.graph import GraphSearch
+from raftproof.model import Property, System
+from raftproof.model.actions import variables_of
+from raftproof.raft import Bounds, RaftLabels, raft_system
+from raftproof.raft.process import RaftProcess
+from raftproof.report.labels import Labels, PlainLabels, event_text, labels_for, messages_in_flight
+from raftproof.wording import printable
 
 if TYPE_CHECKING:
-    import networkx as nx
-
-VIOLATING = 'style="filled", fillcolor="#f4b6b6"'
-INITIAL = "peripheries=2"
-CUT_OFF = 'fontcolor="gray35", color="gray35"'
+    NumberedGraph = nx.MultiDiGraph[int]
+else:
+    NumberedGraph = nx.MultiDiGraph  # only the type stubs of networkx are generic
 
 
-def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDiGraph[int]":
-    """Return a copy of a graph from `raftproof.engine.state_graph`, with its attributes converted to plain values.
+class StateGraph(NumberedGraph):
+    """A networkx `MultiDiGraph` of states and transitions. `state_graph` describes its nodes and edges.
 
-    Each edge has the attributes `event` (a description of the event), `pid` (the process that the event affects) and
-    `lost` (whether the event is the loss of a message). Each node has these attributes:
-
-    - `process_0`, `process_1` and so on: the state of each process.
-    - `network`: the messages in flight.
-    - `depth` and `initial`: the same as in `state_graph`.
-    - `violating`: whether the state violates a property.
-    - `violates`: the violated properties. Present only if `violating` is true.
-    - `ghost`: the history variables. Present only if the system has an action constraint.
-    - `cut_off`: marks a state that violates the state constraint. Other nodes do not have this attribute.
+    Their attributes are only strings, numbers and truth values, so that `nx.write_graphml` can write them. The Python
+    objects are kept beside the graph, and a copy or a subgraph that networkx makes does not have them.
     """
-    import networkx as nx  # slow to import
 
-    plain: nx.MultiDiGraph[int] = nx.MultiDiGraph(**graph.graph)
-    for node, known in graph.nodes(data=True):
-        state: GlobalState = known["state"]
-        texts = {f"process_{pid}": printable(labels.state(local)) for pid, local in enumerate(state.processes)}
-        texts["network"] = "; ".join(messages_in_flight(graph, state, labels)) or "nothing"
-        if state.ghost is not None:
-            texts["ghost"] = printable(labels.value(state.ghost))
-        if known["violates"]:
-            texts["violates"] = printable("; ".join(known["violates"]))
-        is_violating = bool(known["violates"])
-        plain.add_node(node, **texts, depth=known["depth"], initial=known["initial"], violating=is_violating)
-        if known["cut_off"]:
-            plain.nodes[node]["cut_off"] = True
-    event: Event
-    for source, target, number, event in graph.edges(keys=True, data="event"):
+    states: Sequence[GlobalState] = ()
+    """The state of each node: `graph.states[node].processes` are the states of its processes."""
+
+    events: Sequence[Event] = ()
+    """The event of each edge, indexed by the key of the edge."""
+
+    labels: Labels = PlainLabels()
+    """The labels that have turned the states and events into text."""
+
+
+@checks_arguments
+def state_graph(
+    system: System | Bounds,
+    properties: Collection[Property] = (),
+    *,
+    symmetry: bool = True,
+    max_states: int | None = 10_000,
+    labels: Labels | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
+) -> StateGraph:
+    """Return all reachable states of a system and all transitions between them.
+
+    Each node of the graph stands for a state. Nodes are numbered from 0 in breadth-first order, so the initial states
+    come first. `graph.states[node]` is the state as a Python object. Each node has these attributes:
+
+    - `process_0`, `process_1` and so on: the state of each process, as text.
+    - `network`: the messages in flight, as text.
+    - `ghost`: the history variables, as text. Present only if the system has an action constraint.
+    - `depth`: the number of steps from the nearest initial state.
+    - `initial`: whether the state is an initial state.
+    - `violating`: whether the state violates an invariant. If a step from this state raises an exception, the state
+      violates the built-in property "No Exception". Violations do not stop the search.
+    - `violates`: the names of those properties, separated by semicolons. Present only if `violating` is true.
+    - `cut_off`: present only if the search went no further because the state is out of bounds. You set these bounds
+      with `shared_variables(constraint=...)`.
+
+    Each edge stands for a transition. Its networkx key is a unique number, starting from 0, and `graph.events[key]` is
+    its event as a Python object. Its attributes are `event` (what happened, as text), `pid` (the process that the event
+    affects) and `lost` (whether the event is the loss of a message). Events that change nothing or raise an exception
+    have no edge.
+
+    With symmetry reduction, states that differ only in process names share one node. The node stores whichever state
+    was found first. So if you replay an edge's event, you may get the target node's state with its processes renamed.
+
+    The graph itself has the attributes `symmetry` (whether symmetry reduction was used), `all_states` (the number of
+    states before that reduction) and `network` (the kind of network, as a string).
+
+    Args:
+        system: The model, or the `Bounds` of a Raft cluster. For other rules, pass `raft_system(bounds, rules)`.
+        properties: The invariants (see `always`) to check in each state. Other kinds of property are ignored.
+        symmetry: Whether to use symmetry reduction. This has no effect unless the system defines `permute`.
+        max_states: The maximum number of states, or None for no limit.
+        labels: How to turn states, messages and events into text; see `describe`.
+        progress: Called with a `SearchProgress` a few times per second.
+
+    Returns:
+        The complete state graph. You can pass it to any function of networkx, including `nx.write_graphml`.
+
+    Raises:
+        TooManyStatesError: There are more than `max_states` states.
+        ModelError: The system cannot be explored.
+
+    Examples:
+        >>> graph = state_graph(Bounds(servers=2, terms=1, writes=0))
+        >>> graph.number_of_nodes(), graph.edges[0, 1, 0]["event"]
+        (8, 's0 has an election timeout')
+        >>> [node.server.current_term for node in graph.states[1].processes]
+        [1, 0]
+    """
+    if isinstance(system, Bounds):
+        system = raft_system(system)
+    if labels is None:
+        labels = RaftLabels() if isinstance(system.processes[0], RaftProcess) else labels_for(system)
+    search = GraphSearch(system, tuple(properties), symmetry, max_states, progress)
+    search.run()
+
+    graph = StateGraph(symmetry=search.symmetry.is_used, all_states=search.all_states, network=system.network.value)
+    graph.states = search.states
+    graph.events = [transition.event for transition in search.transitions]
+    graph.labels = labels
+    for node, (state, depth, violated) in enumerate(zip(search.states, search.depths, search.violations, strict=True)):
+        graph.add_node(node, **node_attributes(system, state, depth, violated, labels))
+    for key, (source, target, event) in enumerate(search.transitions):
         text = printable(event_text(labels, event))
-        plain.add_edge(source, target, key=number, event=text, pid=event.pid, lost=event.lost)
-    return plain
+        graph.add_edge(source, target, key=key, event=text, pid=event.pid, lost=event.lost)
+    return graph
 
 
-def messages_in_flight(graph: "nx.MultiDiGraph[int]", state: GlobalState, labels: Labels) -> list[str]:
-    """Return the messages in flight as texts, one per message or per queue."""
-    network = Network(graph.graph["network"])
-    texts = []
-    for item in state.network:
-        if network is Network.DUPLICATING:
-            to, sender, message = item
-            shown = labels.value(message)
-        elif network is Network.UNORDERED:
-            (to, sender, message), many = item
-            shown = labels.value(message) + (f" ({many} times)" if many > 1 else "")
-        else:
-            (to, sender), messages = item
-            shown = ", then ".join(map(labels.value, messages))
-        texts.append(printable(f"{labels.process(sender)} → {labels.process(to)}: {shown}"))
-    return sorted(texts)
-
-
-def graphml(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
-    """Return a state graph as GraphML text. Nodes and edges have the attributes that `labelled_graph` gives them."""
-    import networkx as nx  # slow to import
-
-    lines = nx.generate_graphml(labelled_graph(graph, labels))
-    return "\n".join(['<?xml version="1.0" encoding="utf-8"?>', *lines]) + "\n"
-
-
-def dot(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
-    """Return a state graph as DOT source for Graphviz.
-
-    Each state is drawn as a numbered box, which shows the state of each process, the messages in flight and the history
-    variables. For a `shared_variables` model, the box shows the values of the shared variables instead.
-
-    Initial states have a double border. A state that violates a property is red, and is labelled with the property's
-    name. A state that violates the state constraint is grey.
-    """
-    return "\n".join(["digraph states {", *(f"  {line};" for line in _statements(graph, labels)), "}"]) + "\n"
-
-
-def _statements(graph: "nx.MultiDiGraph[int]", labels: Labels) -> Iterator[str]:
-    once = " (up to symmetry)" if graph.graph["symmetry"] else ""
-    size = f"{counted(len(graph), 'state')}{once}, {counted(graph.number_of_edges(), 'transition')}"
-    yield f"graph [label={quoted([size])}]"
-    yield "node [shape=box]"
-    for node, known in graph.nodes(data=True):
-        attributes = [f"label={quoted(_lines(graph, node, labels), left=True)}"]
-        if known["initial"]:
-            attributes.append(INITIAL)
-        if known["cut_off"]:
-            attributes.append(CUT_OFF)
-        if known["violates"]:
-            attributes.append(VIOLATING)
-        yield f"{node} [{', '.join(attributes)}]"
-    event: Event
-    for source, target, event in graph.edges(data="event"):
-        yield f"{source} -> {target} [label={quoted([event_text(labels, event)])}]"
-
-
-def _lines(graph: "nx.MultiDiGraph[int]", node: int, labels: Labels) -> Iterator[str]:
-    known = graph.nodes[node]
-    state: GlobalState = known["state"]
-    yield f"{node}" + (f" violates {'; '.join(known['violates'])}" if known["violates"] else "")
-    if known["cut_off"]:
-        yield "cut off by the constraint"
-    if isinstance(labels, ActionLabels):
-        variables = fields_of(state.processes[0]) or {"state": state.processes[0]}
-        yield from (f"{name} = {labels.value(value)}" for name, value in variables.items())
-    else:
-        yield from (f"{labels.process(pid)}: {labels.state(local)}" for pid, local in enumerate(state.processes))
-    yield from messages_in_flight(graph, state, labels)
+def node_attributes(
+    system: System, state: GlobalState, depth: int, violated: Sequence[str], labels: Labels
+) -> dict[str, Any]:
+    attributes: dict[str, Any] = {
+        f"process_{pid}": printable(labels.state(local)) for pid, local in enumerate(state.processes)
+    }
+    attributes["network"] = "; ".join(messages_in_flight(system.network, state, labels)) or "nothing"
     if state.ghost is not None:
-        yield labels.value(state.ghost)
-
-
-def quoted(lines: Iterable[str], left: bool = False) -> str:
-    """Return lines as one DOT string, escaping backslashes and XML entities."""
-    escaped = (printable(line).replace("&", "&amp;").replace("\\", "\\\\").replace('"', '\\"') for line in lines)
-    return '"' + "".join(f"{line}\\l" if left else line for line in escaped) + '"'
+        attributes["ghost"] = printable(labels.value(state.ghost))
+    if violated:
+        attributes["violates"] = printable("; ".join(violated))
+    attributes.update(depth=depth, initial=depth == 0, violating=bool(violated))
+    variables = variables_of(system)
+    if variables is not None and variables.is_cut_off(state.processes[0]):
+        attributes["cut_off"] = True
+    return attributes

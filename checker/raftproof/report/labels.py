@@ -9,10 +9,11 @@ from typing import Any, Protocol
 
 import msgspec
 
-from raftproof.engine import Event
-from raftproof.model import Deliver, Send, System
+from raftproof.engine import Event, GlobalState
+from raftproof.model import Deliver, Network, Send, System
 from raftproof.model.actions import variables_of
 from raftproof.model.process import as_named
+from raftproof.wording import printable
 
 
 class Labels(Protocol):
@@ -92,6 +93,23 @@ def input_text(labels: Labels, event: Event) -> str:
 def event_text(labels: Labels, event: Event) -> str:
     """Return an event as a sentence without a full stop."""
     return f"{labels.process(event.pid)} {input_text(labels, event)}".lstrip()
+
+
+def messages_in_flight(network: Network, state: GlobalState, labels: Labels) -> list[str]:
+    """Return the messages in flight as texts, one per message or per queue."""
+    texts = []
+    for item in state.network:
+        if network is Network.DUPLICATING:
+            to, sender, message = item
+            shown = labels.value(message)
+        elif network is Network.UNORDERED:
+            (to, sender, message), many = item
+            shown = labels.value(message) + (f" ({many} times)" if many > 1 else "")
+        else:
+            (to, sender), messages = item
+            shown = ", then ".join(map(labels.value, messages))
+        texts.append(printable(f"{labels.process(sender)} → {labels.process(to)}: {shown}"))
+    return sorted(texts)
 
 
 def fields_of(value: Any) -> dict[str, Any] | None:

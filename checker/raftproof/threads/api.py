@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError, unknown_name
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.judgement import SkippedPart
@@ -32,6 +33,7 @@ Builder = Callable[[Path, Path], Program]
 """Builds the program of a folder into a directory."""
 
 
+@checks_arguments
 def judge_threads(
     folder: str | Path,
     *,
@@ -148,6 +150,7 @@ def built(folder: Path, build: Builder, progress: Progress) -> Iterator[Program]
         yield build(folder, Path(directory))
 
 
+@checks_arguments
 def replay_threads(
     folder: str | Path, schedule: str | Path, *, progress: Progress = lambda _: None
 ) -> ThreadsJudgement:

@@ -11,6 +11,7 @@ from raftproof.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.threads.reproductions import RunReproduction
 from raftproof.threads.schedules import RECOVERY_TIME, SECOND
 from raftproof.threads.suite import NOT_REPEATED, SHORT_TIMELINE, VIOLATION_NOT_REPEATED, ThreadsSuite
+from raftproof.verdict import report_module
 from raftproof.wording import counted, listed_briefly
 from raftspec import properties
 
@@ -43,6 +44,10 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     simulated_seconds: float = 0.0
     repeated_runs: int = 0
     log: bytes = b""
+
+    def _stories(self) -> str:
+        report = report_module("findings.threads").threads_report(self, command=(), is_lab=False)
+        return str(report_module("findings.text").stories_text(report))
 
 
 def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:

@@ -216,7 +216,7 @@ def test_a_constraint_limits_and_remembers() -> None:
         ({"mode": "quick"}, "unknown mode 'quick': expected one of abstraction, bfs, reference"),
         ({"max_states": 0}, "max_states must be at least 1"),
         ({"max_depth": -1}, "max_depth must be at least 0"),
-        ({"workers": 0}, "workers at least 1"),
+        ({"workers": 0}, "workers must be at least 1"),
         ({"properties": [always("A", bool), always("A", bool)]}, "two properties have the same name"),
         ({"properties": [recoverable("R", bool)]}, "recoverable.*bfs"),
         ({"system": System([Counter(1)], Network.FIFO)}, "abstraction mode needs.*fifo"),
@@ -231,11 +231,11 @@ def test_an_invalid_check_raises_usage_error(arguments: dict[str, Any], message:
 def test_a_system_that_makes_no_sense_is_refused() -> None:
     with pytest.raises(ModelError, match="at least one process"):
         System([])
-    with pytest.raises(ModelError, match="network must be one of"):
+    with pytest.raises(UsageError, match="invalid network 'tcp': expected one of"):
         System([Counter(1)], "tcp")  # type: ignore[arg-type]
-    with pytest.raises(ValueError, match="none of process, pair, cluster, step"):
+    with pytest.raises(UsageError, match="none of process, pair, cluster, step"):
         always("A", bool, over="system")  # type: ignore[arg-type]
-    with pytest.raises(ValueError, match="a goal is a set of states"):
+    with pytest.raises(UsageError, match="a goal is a set of states"):
         recoverable("A", bool, over="step")
 
 

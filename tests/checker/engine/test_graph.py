@@ -9,6 +9,7 @@ import warnings
 from collections import Counter
 from collections.abc import Iterator
 from itertools import permutations
+from pathlib import Path
 from typing import Any
 
 import networkx as nx
@@ -40,8 +41,8 @@ from raftproof.model import PropertyKind
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import ModelNode
-from raftproof.report import PlainLabels, dot, graphml, labelled_graph
-from raftproof.report.graph import messages_in_flight
+from raftproof.report import PlainLabels, dot, graphml
+from raftproof.report.labels import messages_in_flight
 from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.token_ring import PROPERTIES, token_ring
@@ -100,10 +101,10 @@ def test_without_symmetry_it_is_the_obvious_graph(system: System) -> None:
     graph = graph_within_limit(system, [], symmetry=False)
     if graph is None:
         return
-    states = dict(graph.nodes(data="state"))
+    states = dict(enumerate(graph.states))
     assert len(set(states.values())) == len(states)
     assert states[0] == Semantics(system).initial()
-    edges = Counter((states[source], event, states[target]) for source, target, event in graph.edges(data="event"))
+    edges = Counter((states[source], graph.events[key], states[target]) for source, target, key in graph.edges)
     assert edges == obvious_edges(system)
 
 
@@ -128,11 +129,12 @@ def test_with_symmetry_it_is_the_quotient(system: System) -> None:
     if graph is None:
         return
     semantics = Semantics(system)
-    states = dict(graph.nodes(data="state"))
+    states = dict(enumerate(graph.states))
     orbits = {node: set(orbit_of(system, state)) for node, state in states.items()}
     assert len(set().union(*orbits.values())) == sum(map(len, orbits.values())) == graph.graph["all_states"]
     found = {0}
-    for source, target, _, event in sorted(graph.edges(keys=True, data="event"), key=lambda edge: edge[2]):
+    for source, target, key in sorted(graph.edges, key=lambda edge: edge[2]):
+        event = graph.events[key]
         taken = next(successor for successor in semantics.successors(states[source]) if successor.event == event)
         assert taken.state in orbits[target]
         if target not in found:
@@ -148,9 +150,9 @@ def test_violating_states_are_marked(system: System, properties: list[Property],
     if graph is None:
         return
     invariants = [checked for checked in properties if checked.kind is PropertyKind.ALWAYS and checked.over != "step"]
-    for _, known in graph.nodes(data=True):
-        alike = list(orbit_of(system, known["state"])) if symmetry else [known["state"]]
-        assert known["violates"] == tuple(
+    for node, found in enumerate(graph.states):
+        alike = list(orbit_of(system, found)) if symmetry else [found]
+        assert graph.nodes[node].get("violates", "") == "; ".join(
             checked.name
             for checked in invariants
             if not all(checked.predicate(*arguments) for state in alike for arguments in ARGUMENTS[checked.over](state))
@@ -190,14 +192,9 @@ class Counting:
 def test_a_step_that_raises_is_no_edge_and_marks_its_state() -> None:
     graph = state_graph(System([Counting()]))
     assert check(System([Counting()]), [], mode="bfs").verdict == "violated"
-    texts = {
-        state.processes[0]: violates
-        for _, (state, violates) in zip(
-            graph, ((known["state"], known["violates"]) for _, known in graph.nodes(data=True)), strict=True
-        )
-    }
+    texts = {graph.states[node].processes[0]: graph.nodes[node].get("violates") for node in graph}
     assert len(texts) == 1 + 2 + 4 + 6
-    assert {text: names for text, names in texts.items() if names} == {"ab": ("No Exception",)}
+    assert {text: names for text, names in texts.items() if names} == {"ab": "No Exception"}
 
 
 @pytest.mark.parametrize("symmetry", [False, True])
@@ -239,7 +236,7 @@ def test_a_bad_request_is_a_usage_error() -> None:
     system = System([Walker(2)])
     with pytest.raises(UsageError, match="max_states must be at least 1, not 0"):
         state_graph(system, max_states=0)
-    with pytest.raises(UsageError, match="symmetry must be True or False"):
+    with pytest.raises(UsageError, match="invalid symmetry 'yes': expected True or False"):
         state_graph(system, symmetry="yes")  # type: ignore[arg-type]
 
 
@@ -261,7 +258,7 @@ def test_a_permute_that_is_no_symmetry_is_refused() -> None:
         return (names[value[0]], value[1]) if isinstance(value, tuple) else value
 
     system = System([Twice(2)] * 2, permute=permute)
-    with pytest.raises(ModelError, match=r"a state has more transitions than its permutations.*symmetry=False"):
+    with pytest.raises(ModelError, match=r"a state has other transitions than its permutations.*symmetry=False"):
         state_graph(system)
     assert state_graph(system, symmetry=False).number_of_edges() == 2 * 3
 
@@ -331,13 +328,14 @@ class Still:
 
 
 def nasty_graph() -> Any:
-    return state_graph(System([Nasty(), Still()]), [always('not "&"', lambda state: state != "&lt; & <b>")])
+    invariant = always('not "&"', lambda state: state != "&lt; & <b>")
+    return state_graph(System([Nasty(), Still()]), [invariant], labels=NastyLabels())
 
 
-def drawn(graph: Any, labels: Any) -> Any:
+def drawn(graph: Any) -> Any:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # pydot uses deprecated names of its parser
-        (read,) = pydot.graph_from_dot_data(dot(graph, labels))
+        (read,) = pydot.graph_from_dot_data(dot(graph))
     return read
 
 
@@ -351,7 +349,7 @@ def as_shown(label: str) -> list[str]:
 @pytest.mark.thorough
 def test_dot_is_read_by_another_program() -> None:
     graph = nasty_graph()
-    read = drawn(graph, NastyLabels())
+    read = drawn(graph)
     nodes = {int(node.get_name()): node for node in read.get_nodes() if node.get_name().isdigit()}
     assert list(nodes) == list(graph)
     shown = [as_shown(nodes[number].get_label()) for number in nodes]
@@ -360,15 +358,15 @@ def test_dot_is_read_by_another_program() -> None:
     assert {line for lines in shown for line in lines[3:]} == {f"p0 \u2192 p1: {SHOWN[1]}"}
     edges = [(int(e.get_source()), int(e.get_destination()), *as_shown(e.get_label())) for e in read.get_edges()]
     assert Counter(edges) == Counter(
-        (source, target, f"p0 {dict(zip(Nasty.texts, SHOWN, strict=True))[event.input]}")
-        for source, target, event in graph.edges(data="event")
+        (source, target, f"p0 {dict(zip(Nasty.texts, SHOWN, strict=True))[graph.events[key].input]}")
+        for source, target, key in graph.edges
     )
-    assert '\\"' in dot(graph, NastyLabels())
+    assert '\\"' in dot(graph)
 
 
 def test_dot_colours_violating_states_and_marks_the_start() -> None:
     graph = nasty_graph()
-    nodes = [node for node in drawn(graph, NastyLabels()).get_nodes() if node.get_name().isdigit()]
+    nodes = [node for node in drawn(graph).get_nodes() if node.get_name().isdigit()]
     violating = {number for number, names in graph.nodes(data="violates") if names}
     assert violating
     assert {int(node.get_name()) for node in nodes if node.get("fillcolor")} == violating
@@ -380,29 +378,33 @@ def test_dot_colours_violating_states_and_marks_the_start() -> None:
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_the_drawing_says_how_much_it_shows(symmetry: bool) -> None:
     graph = state_graph(raft_system(Bounds(servers=2, terms=1)), symmetry=symmetry)
-    (title,) = as_shown(drawn(graph, RaftLabels()).get_graph_defaults()[0]["label"])
+    (title,) = as_shown(drawn(graph).get_graph_defaults()[0]["label"])
     assert title == ("19 states (up to symmetry), 22 transitions" if symmetry else "36 states, 42 transitions")
 
 
-@pytest.mark.parametrize("labels", [NastyLabels(), RaftLabels()], ids=["nasty", "raft"])
-def test_graphml_is_read_back(labels: Any) -> None:
+@pytest.mark.parametrize("model", ["nasty", "raft"])
+def test_graphml_is_read_back(model: str, tmp_path: Path) -> None:
     bounds = Bounds(servers=2, terms=1)
-    graph = (
-        nasty_graph() if isinstance(labels, NastyLabels) else state_graph(raft_system(bounds), raft_properties(bounds))
+    graph = nasty_graph() if model == "nasty" else state_graph(bounds, raft_properties(bounds))
+    nx.write_graphml(graph, tmp_path / "states.graphml")
+    for text in (graphml(graph), (tmp_path / "states.graphml").read_text(encoding="utf-8")):
+        read = nx.parse_graphml(text, node_type=int, edge_key_type=int, force_multigraph=True)
+        assert dict(read.nodes) == dict(graph.nodes)
+        assert dict(read.edges) == dict(graph.edges)
+        assert {name: read.graph[name] for name in graph.graph} == graph.graph
+
+
+def test_a_graph_needs_no_compiler() -> None:
+    program = (
+        "import sys; sys.modules['numba'] = None; from raftproof import Bounds, state_graph;"
+        "assert len(state_graph(Bounds(servers=2, terms=1, writes=0))) == 8"
     )
-    read = nx.parse_graphml(graphml(graph, labels), node_type=int, edge_key_type=int, force_multigraph=True)
-    plain = labelled_graph(graph, labels)
-    assert dict(read.nodes(data=True)) == dict(plain.nodes(data=True))
-    assert sorted(read.edges(keys=True, data="event")) == sorted(plain.edges(keys=True, data="event"))
-    assert sorted(read.edges(keys=True, data="pid")) == sorted(plain.edges(keys=True, data="pid"))
-    assert sorted(read.edges(keys=True, data="lost")) == sorted(plain.edges(keys=True, data="lost"))
-    assert {name: read.graph[name] for name in graph.graph} == graph.graph
-    assert len(plain) == len(graph)
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 def test_attributes_in_words() -> None:
     system = token_ring(2, Network.FIFO, lossy=True)
-    plain = labelled_graph(state_graph(system, PROPERTIES), PlainLabels())
+    plain = state_graph(system, PROPERTIES)
     assert plain.nodes[0] == {
         "process_0": "Place(pid=0, holds=True)",
         "process_1": "Place(pid=1, holds=False)",
@@ -422,7 +424,7 @@ def test_attributes_in_words() -> None:
 def test_violations_and_the_ghost_are_attributes() -> None:
     bounds = Bounds(servers=2, terms=1)
     properties = [always("a", lambda s: False), always("b", lambda states, ghost: False, over="cluster")]
-    first = labelled_graph(state_graph(raft_system(bounds), properties), RaftLabels()).nodes[0]
+    first = state_graph(bounds, properties).nodes[0]
     assert (first["violating"], first["violates"], first["ghost"]) == (True, "a; b", "HistoryVariables()")
 
 
@@ -435,15 +437,14 @@ def test_violations_and_the_ghost_are_attributes() -> None:
     ],
 )
 def test_messages_in_flight_in_words(network: Network, contents: set[Any], texts: list[str]) -> None:
-    graph = nx.MultiDiGraph(network=network.value)
-    assert messages_in_flight(graph, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
+    assert messages_in_flight(network, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
 
 
 @pytest.mark.thorough
 def test_different_servers_have_different_texts() -> None:
     bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
-    states = state_graph(raft_system(bounds), max_states=50_000).nodes(data="state")
-    servers: set[Any] = {local for _, state in states for local in state.processes}
+    states = state_graph(raft_system(bounds), max_states=50_000).states
+    servers: set[Any] = {local for state in states for local in state.processes}
     servers |= {ModelNode(local.server, DurableState(7)) for local in servers if local.crash_after is None}
     assert len(servers) > 100
     assert len({(local.server.id, RaftLabels().state(local)) for local in servers}) == len(servers)
@@ -454,7 +455,7 @@ def test_different_servers_have_different_texts() -> None:
 
 PROGRAM = """
 from raftproof import Deliver, Network, Send, Step, System, state_graph
-from raftproof.report import PlainLabels, dot, graphml
+from raftproof.report import dot, graphml
 
 class Process:
     def initial(self, pid):
@@ -470,7 +471,7 @@ class Process:
 
 for network in Network:
     graph = state_graph(System([Process()] * 2, network))
-    print(dot(graph, PlainLabels()), graphml(graph, PlainLabels()))
+    print(dot(graph), graphml(graph))
 """
 
 

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from raftproof import FORBID, Deliver, Send, Step, System, always, always_step, check, sometimes
-from raftproof.errors import ModelError
+from raftproof.errors import ModelError, UsageError
 from tests.support.exact import abstract_vectors, reachable_vectors
 from tests.support.marks import thorough
 
@@ -149,7 +149,7 @@ def test_properties_may_come_from_a_generator(mode: Any) -> None:
 
 @pytest.mark.parametrize("name", ["", "  ", "No Exception"])
 def test_a_property_needs_a_name_of_its_own(name: str) -> None:
-    with pytest.raises(ValueError, match="a property cannot be named"):
+    with pytest.raises(UsageError, match="a property cannot be named"):
         always(name, lambda state: True)
 
 

@@ -103,7 +103,6 @@ def only_the_first_time(limit: int, state: int) -> int | None:
         ({"list": lambda state: [state]}, "not hashable"),
         ({"range": lambda state: range(5)}, "for several states, yield each"),
         ({"values": lambda state: {"a": 1}.values()}, "for several states, yield each"),
-        ({"no function": 1}, "expected a name, and a function"),
     ],
 )
 def test_invalid_models_are_refused(actions: dict[str, Any], error: str) -> None:
@@ -197,7 +196,7 @@ def test_reference_mode_decides_where_variables_mode_does_not_apply(monkeypatch:
     ("initial", "fairness", "error"),
     [
         ([], "weak", "there is no initial state"),
-        ([[1]], "weak", "invalid initial state"),
+        ([([1],)], "weak", "invalid initial state"),
         (count(), "weak", "`initial`"),
         (0, "fair", "invalid fairness 'fair'"),
         (0, {"tock": "weak"}, "action in `fairness`: 'tock'"),

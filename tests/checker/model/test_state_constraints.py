@@ -73,8 +73,9 @@ def test_safety_and_deadlock_match_their_definitions(
     assert (result.states, result.cut_off, result.stuck) == (len(reached), len(reached & excluded), len(deadlocks))
     assert bool(check(system, [always("Good", bad.__ne__)], mode=mode).counterexample) == (bad in reached)
     assert bool(check(system, [no_deadlock()], mode=mode).counterexample) == bool(deadlocks)
-    nodes = state_graph(system).nodes.values()
-    assert {node["state"].processes[0]: node["cut_off"] for node in nodes} == {n: n in excluded for n in reached}
+    graph = state_graph(system)
+    is_cut_off = {graph.states[node].processes[0]: "cut_off" in graph.nodes[node] for node in graph}
+    assert is_cut_off == {n: n in excluded for n in reached}
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -170,7 +171,6 @@ def test_recoverable_is_refused() -> None:
 @pytest.mark.parametrize(
     ("constraint", "error"),
     [
-        (3, "invalid constraint 3"),
         (lambda count: None, "the state constraint returned None"),
         (lambda count: 1 / (2 - count) > 0, "the state constraint raised ZeroDivisionError"),
         (lambda count: count < 3 and random.random() < 0.9, "deterministic|at the first call"),

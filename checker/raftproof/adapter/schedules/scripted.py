@@ -6,13 +6,15 @@ that send different messages.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from typing import Any
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.protocol import NO_OPTIONS, Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.adapter.schedules import macro_steps
+from raftproof.adapter.starting import AdapterOrCommand, running
+from raftproof.arguments import checks_arguments
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import Message
@@ -200,11 +202,12 @@ class ScriptedCluster(AdapterCluster):
         self.notes.append(text)
 
 
+@checks_arguments
 @contextmanager
 def scripted(
-    command: str | Sequence[str],
-    servers: Sequence[str] = "123",
-    spares: Sequence[str] = "",
+    command: AdapterOrCommand,
+    servers: str | Sequence[str] = "123",
+    spares: str | Sequence[str] = "",
     *,
     judged: bool = True,
     pending_writes: bool = False,
@@ -216,7 +219,7 @@ def scripted(
     the `with` block ends.
 
     Args:
-        command: The command that starts the adapter.
+        command: The command that starts the adapter, or a server class to run in this process; see `judge_adapter`.
         servers: The IDs of the cluster's initial members.
         spares: The IDs of additional servers, which can join the cluster later.
         judged: Whether to check each step against the Raft specification. A safety violation is stored in
@@ -241,6 +244,6 @@ def scripted(
         >>> [cluster.states[server].commit for server in "123"], cluster.violation
         ([2, 2, 0], None)
     """
-    with closing(AdapterProcess(command, timeout)) as adapter:
+    with running(command, timeout) as adapter:
         options = ClusterOptions(pending_writes=pending_writes)
         yield ScriptedCluster(adapter, servers, spares, judged=judged, options=options)

@@ -27,7 +27,7 @@ from raftproof.cli.check.suite import SuitePrinter, exploration_documents, first
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
+from raftproof.engine import MODES, Mode, Result, TooManyStatesError
 from raftproof.engine.checking import run_check
 from raftproof.engine.modes import require_mergeable_states
 from raftproof.errors import UsageError
@@ -356,15 +356,19 @@ def save_graph(
     options: GraphOptions, system: System, properties: Sequence[Property], symmetry: bool, labels: Labels
 ) -> str:
     """Write the state graph; return a line about it. Raises UsageError if it has too many states."""
+    from raftproof.report.graph import state_graph  # networkx is slow to import
+
     try:
         with progress_on_stderr("check") as progress:
-            graph = state_graph(system, properties, symmetry=symmetry, max_states=options.max_states, progress=progress)
+            graph = state_graph(
+                system, properties, symmetry=symmetry, max_states=options.max_states, labels=labels, progress=progress
+            )
     except TooManyStatesError as error:
         raise UsageError(
             f"the graph exceeds the limit of {counted(options.max_states, 'state')} ({error.states:,} found so far): "
             "allow more with --graph-max-states, or choose smaller bounds"
         ) from error
-    write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph, labels))
+    write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph))
     size = f"{counted(len(graph), 'state')}, {counted(graph.number_of_edges(), 'transition')}"
     quotient = " (up to symmetry)" if graph.graph["symmetry"] else ""
     return f"The state graph is in {options.file}: {size}{quotient}."

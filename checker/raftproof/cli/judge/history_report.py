@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.judgement import Judgement, document_of
-from raftproof.junit import JunitCase, junit_outcome, junit_xml
+from raftproof.report.junit import JunitCase, junit_outcome, junit_xml
 from raftproof.verdict import BaseResult, Conclusion, Verdict
 from raftproof.wording import printable
 

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass
 from random import Random
 from typing import NamedTuple, TypeVar
 
+from raftproof.arguments import checks_arguments
 from raftproof.engine.behaviour import Execution, InputKinds, TakenEvent
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import may_lose
@@ -18,6 +19,7 @@ from raftproof.model import Envelope, Network, System, Value
 T = TypeVar("T")
 
 
+@checks_arguments
 @dataclass(frozen=True)
 class Faults:
     """Upper limits for the rates of network faults in a simulation.

@@ -11,6 +11,7 @@ from hashlib import sha256
 from random import Random
 from typing import Any, Literal, NamedTuple
 
+from raftproof.arguments import checks_arguments
 from raftproof.budget import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
@@ -157,6 +158,7 @@ class Simulation(BaseResult):
         return self.steps / self.seconds if self.seconds else 0.0
 
 
+@checks_arguments
 def simulate(
     system: System,
     properties: Sequence[Property],

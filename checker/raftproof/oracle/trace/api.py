@@ -1,12 +1,14 @@
-"""judge_trace: judge the trace in a file."""
+"""judge_trace: judge a trace, which is a file or a sequence of records."""
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import FormatError, UsageError, unknown_name
 from raftproof.judgement import JudgeInterrupt, Judgement, allowed_doubts, open_doubts
-from raftproof.lines import Lines, open_lines
+from raftproof.lines import Lines, Record, RecordLines, open_lines
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
@@ -22,23 +24,25 @@ PROGRESS_EVERY = 1_000
 Validator = TraceValidator | EtcdTraceValidator
 
 
+@checks_arguments
 def judge_trace(
-    file: str | Path,
+    source: str | Path | Iterable[Record],
     format: FormatName | None = None,
     network: Network | str | None = None,
     progress: Callable[[int, float], None] | None = None,
     *,
-    allow: Collection[str] = (),
+    allow: str | Collection[str] = (),
     strict: bool = False,
     observe: Callable[[Validator, str], None] | None = None,
 ) -> Judgement:
-    r"""Check a cluster's recorded trace against the Raft specification.
+    """Check a cluster's recorded trace against the Raft specification.
 
     The check takes time linear in the number of events, and uses bounded memory. The trace formats are described in
     docs/reference/traces.md.
 
     Args:
-        file: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin.
+        source: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin. You can also pass
+            an iterable of records, which are dicts with the same content as those lines.
         format: "raftproof" for our own format, or "etcd" for traces from etcd's raft library. By default, the format is
             detected from the first line.
         network: The kind of network to assume. Defaults to the kind that the trace declares, or else "duplicating",
@@ -61,13 +65,12 @@ def judge_trace(
         - "inconclusive": the check could not be completed, or the acceptance would rest on a guess.
 
     Raises:
-        FormatError: The file cannot be read, or a line is invalid.
+        FormatError: The file cannot be read, or a line or record is invalid.
         UsageError: The format, the network or a name in `allow` is unknown.
 
     Examples:
         A server forgets its term in a crash.
 
-        >>> import json, tempfile
         >>> new = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
         >>> records = [
         ...     {"format": "raftproof/trace/1", "servers": ["a", "b", "c"]},
@@ -75,10 +78,7 @@ def judge_trace(
         ...     {"server": "a", "event": "timeout", "state": new | {"term": 1, "vote": "a", "role": "candidate"}},
         ...     {"server": "a", "event": "start", "state": new},
         ... ]
-        >>> with tempfile.TemporaryDirectory() as directory:
-        ...     file = Path(directory, "trace.jsonl")
-        ...     _ = file.write_text("\n".join(map(json.dumps, records)))
-        ...     judgement = judge_trace(file)
+        >>> judgement = judge_trace(records)
         >>> judgement.verdict, judgement.violation.rule
         ('reject', 'Terms Never Go Back')
     """
@@ -91,7 +91,7 @@ def judge_trace(
     violation = None
     why = ""
     is_interrupted = False
-    with explain_wrong_kind(file, FileKind.TRACE), open_lines(str(file)) as lines:
+    with open_trace(source) as lines:
         validator = create_validator(lines, format, network, allow, strict)
         try:
             for text in lines:
@@ -127,6 +127,15 @@ def judge_trace(
     if is_interrupted:
         raise JudgeInterrupt(judgement)
     return judgement
+
+
+@contextmanager
+def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
+    if isinstance(source, str | Path):
+        with explain_wrong_kind(source, FileKind.TRACE), open_lines(str(source)) as lines:
+            yield lines
+    else:
+        yield RecordLines(source)
 
 
 def create_validator(

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.arguments import checks_arguments
 from raftproof.prove.code import argument, conditions
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
@@ -207,6 +208,7 @@ class CodeProof(ProofResult):
         return next(filter(None, (result.refutation for result in self.results)), None)
 
 
+@checks_arguments
 def prove_code(
     rules: type[Raft] | Callable[[], type[Raft]] = Raft,
     options: CodeOptions | None = None,

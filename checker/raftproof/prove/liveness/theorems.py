@@ -6,6 +6,7 @@ from itertools import chain
 
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
+from raftproof.arguments import checks_arguments
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
 from raftproof.prove.code.own_classes import MESSAGES
@@ -166,6 +167,7 @@ THEOREMS = {
 CLAIM = "a live quorum elects a leader and answers all requests"
 
 
+@checks_arguments
 def prove_liveness(
     rules: type[Raft] | Callable[[], type[Raft]] = Raft,
     options: CodeOptions | None = None,

@@ -8,6 +8,7 @@ from functools import cached_property
 from itertools import chain, count, islice
 from typing import Any, NamedTuple
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.domains import LEVELS_BY_DEPTH, Domain, Servers, Zones, nested, single_servers, with_parts
 from raftproof.prove.quorum.overlaps import QuorumKind, rules_by_kind
@@ -49,6 +50,7 @@ class EtcdMember(NamedTuple):
     version: str = ""
 
 
+@checks_arguments
 @dataclass(frozen=True)
 class Deployment:
     """A cluster's servers, and the rules that define its quorums. By default, a quorum is a majority of the voters.
@@ -280,6 +282,7 @@ def new_names(used: Collection[str]) -> Iterator[str]:
     return (f"s{number}" for number in count(max(numbers, default=-1) + 1))
 
 
+@checks_arguments
 def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
     """Parse a string that assigns servers to zones.
 

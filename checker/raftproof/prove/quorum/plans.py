@@ -10,12 +10,13 @@ Among the safe orders, the planner prefers an order that passes etcd's own recon
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from heapq import heappop, heappush
 from itertools import chain, count, pairwise
 from typing import Any, NamedTuple
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.prove.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
 from raftproof.prove.quorum.domains import Failure, Loss, of_losses
@@ -202,10 +203,11 @@ class PlanResult(ProofResult):
         return [*assumptions, *assumptions_of(self.start)]
 
 
+@checks_arguments
 def plan_change(
     start: Deployment,
     end: Deployment,
-    survive: Iterable[Loss | str] | None = None,
+    survive: str | Loss | Collection[Loss | str] | None = None,
     joint: bool = True,
     temporary: Sequence[str] | None = None,
 ) -> PlanResult:

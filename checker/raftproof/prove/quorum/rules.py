@@ -16,6 +16,7 @@ from typing import Any
 
 import z3
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask, follow
 from raftproof.prove.quorum.overlaps import (
@@ -210,6 +211,7 @@ class Requirement:
         return filter(None, (self.disjoint_quorums(servers, least) for servers in range(1, CHECKED_UP_TO + 1)))
 
 
+@checks_arguments
 def check_quorum_rule(
     rule: QuorumRule | None = None,
     *,

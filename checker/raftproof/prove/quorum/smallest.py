@@ -5,12 +5,13 @@ servers it takes; and no placement has fewer servers in its k largest zones than
 formula in n, which Z3 decides.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 import z3
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.domains import Loss, of_losses, read_loss
@@ -90,8 +91,9 @@ class SmallestResult(ProofResult):
         return Conclusion(f"the smallest deployment in {zones} that {survives} has {servers}", "proved")
 
 
+@checks_arguments
 def smallest_deployment(
-    survive: Iterable[Loss | str],
+    survive: str | Loss | Collection[Loss | str],
     max_zones: int = 5,
     rule: QuorumRule | None = None,
     *,

@@ -2,11 +2,12 @@
 
 import re
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Literal, NamedTuple
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.deployments import Deployment
 from raftproof.prove.quorum.domains import LEVELS, Failure, Level, Loss, Servers, of_losses, read_loss
@@ -166,9 +167,10 @@ def down_text(deployment: Deployment) -> str:
     return f"{listed(list(deployment.down))} {'is' if len(deployment.down) == 1 else 'are'} down"
 
 
+@checks_arguments
 def check_deployment(
     deployment: Deployment,
-    survive: Iterable[Loss | str] = (),
+    survive: str | Loss | Collection[Loss | str] = (),
     server_failure: Probability | Mapping[str, Probability] | None = None,
     zone_failure: Probability | Mapping[str, Probability] | None = None,
 ) -> DeploymentResult:
@@ -238,7 +240,7 @@ def usual_losses(deployment: Deployment) -> list[Loss]:
     return [loss for loss in USUAL_LOSSES if not missing_levels(deployment, loss)]
 
 
-def required_losses(deployment: Deployment, survive: Iterable[Loss | str]) -> list[Loss]:
+def required_losses(deployment: Deployment, survive: str | Loss | Iterable[Loss | str]) -> list[Loss]:
     losses = [read_loss(loss) for loss in ([survive] if isinstance(survive, str | Loss) else survive)]
     for loss in losses:
         for level in missing_levels(deployment, loss):

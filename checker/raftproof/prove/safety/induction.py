@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import ModelError
 from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of
 from raftproof.prove.safety.executions import GuardError, usual_operation
@@ -102,6 +103,7 @@ class SafetyProof(ProofResult):
         return {obligation.key: portfolio.settled(obligation, self.found[obligation.key]) for obligation in known}
 
 
+@checks_arguments
 def prove_raft(
     certificate: Certificate | None = None,
     specification: Specification = RAFT,

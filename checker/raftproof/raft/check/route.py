@@ -25,13 +25,14 @@ therefore have only one level and one case, and start at stage 3.
 import gc
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
+from raftproof.arguments import checks_arguments
 from raftproof.budget import (
     INTERRUPTED,
     Budget,
@@ -49,7 +50,7 @@ from raftproof.engine.modes import SearchAttempt
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import blank_result, may_be_violated
 from raftproof.engine.symmetry import AsymmetryError
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.check.cases import CaseConstraint, case_name, smaller_cases
@@ -67,6 +68,7 @@ from raftproof.raft.selection import select_properties
 from raftproof.raft.system import BoundsConstraint, raft_system
 from raftproof.raft.terms import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
 from raftproof.tasks import Tasks, WorkerLostError
+from raftspec.properties import CATALOGUE
 
 LARGE_SIZE = 24
 """A search is divided among the cores if servers * terms * log entries is at least this. The default bounds give 18.
@@ -95,6 +97,7 @@ class RaftCheck:
             does not apply or gives up.
         known_deviations: The kinds of deviation that the refinement property ignores, because an earlier check of the
             same rules has already searched for their consequences.
+        own_properties: The properties that the user has defined in Python. They cannot be sent to a worker.
     """
 
     bounds: Bounds
@@ -107,10 +110,13 @@ class RaftCheck:
     tour: str | None = None
     fallback: Bounds | None = None
     known_deviations: tuple[KnownDeviation, ...] = ()
+    own_properties: tuple[Property, ...] = ()
 
     @property
     def goes_by_terms(self) -> bool:
         """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
+        if self.own_properties:  # that search reorders steps and keeps another history, which a predicate could notice
+            return False
         return self.mode is None and self.tour is None and suits_terms(self.bounds, self.properties)
 
     def parts(self, case: Case) -> list[Case]:
@@ -138,9 +144,13 @@ class RaftCheck:
 
 
 def new_check(
-    bounds: Bounds, variant: Variant = None, only: Sequence[str] = (), mode: Mode | None = None, symmetry: bool = True
+    bounds: Bounds,
+    variant: Variant = None,
+    only: Sequence[str | Property] = (),
+    mode: Mode | None = None,
+    symmetry: bool = True,
 ) -> RaftCheck:
-    """Return a check of the properties named in `only`. By default, the check covers all safety properties.
+    """Return a check of the properties in `only`, which are names or user-defined. By default, it covers all of safety.
 
     Two more requirements keep a check from holding vacuously. The search must reach every situation that the bounds
     allow, and a `variant` must differ from the standard rules in some step. Raises UsageError for an unknown variant or
@@ -148,40 +158,65 @@ def new_check(
     """
     rules = variant_named(variant)
     available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
+    own = tuple(checked for checked in only if isinstance(checked, Property))
+    for checked in own:
+        # The later stages and the reports recognize a built-in property by its name.
+        if checked.name in (DIFFERS, *CATALOGUE, *(built_in.name for built_in in available)):
+            raise UsageError(
+                f"{checked.name!r} is the name of a built-in property: to check that property, pass its name as a "
+                "string; otherwise, give your property another name"
+            )
     names = [checked.name for checked in select_properties(available, only)]
-    return RaftCheck(bounds, variant, (*names, DIFFERS) if variant else (*names,), mode, symmetry, code_of(variant))
+    if variant:
+        names.append(DIFFERS)
+    return RaftCheck(bounds, variant, tuple(names), mode, symmetry, code_of(variant), own_properties=own)
 
 
+@checks_arguments
 def check_raft(
-    bounds: Bounds,
+    bounds: Bounds | None = None,
     rules: type[Raft] = Raft,
     *,
-    properties: Sequence[str] = (),
+    properties: Collection[str | Property] = (),
     max_states: int | None = None,
     max_seconds: float | None = None,
+    **changed_bounds: Any,
 ) -> Result:
     """Explore every behaviour of a Raft cluster, as `raftproof check` does if it is given all these bounds.
 
     Args:
-        bounds: The size of the cluster, and the events that may occur.
+        bounds: The size of the cluster, and the events that may occur. The default is `Bounds()`.
         rules: The class that the servers run: `Raft` or a subclass.
-        properties: The names of the properties to check, such as "Election Safety". By default, all safety properties
-            are checked.
+        properties: The properties to check, instead of all built-in safety properties. Each is either the name of a
+            built-in property, such as "Election Safety", or your own property, such as `always(name, predicate)`. Your
+            predicate receives each server as a `ModelNode`, whose attribute `server` is its `ServerState`.
         max_states: The maximum number of distinct states to explore.
         max_seconds: The time limit.
+        **changed_bounds: Fields of `Bounds`, such as `servers=2`. They replace the values in `bounds`.
 
     Returns:
         The verdict and the statistics. A counterexample may need larger bounds than those that you gave, so use
         `Result.bounds` to execute it again.
 
     Raises:
-        UsageError: A property is unknown, or does not apply within the bounds.
+        UsageError: An argument is invalid, or a property is unknown or does not apply within the bounds.
+        ModelError: One of your predicates raises an exception, or does not return True or False.
 
     Examples:
-        >>> check_raft(Bounds(servers=2, terms=1, writes=0)).verdict
+        >>> check_raft(servers=2, terms=1, writes=0).verdict
         'holds'
+        >>> from raftproof import always
+        >>> no_commit = always("Nothing is committed", lambda node: node.server.commit_index == 0)
+        >>> check_raft(Bounds(servers=2, terms=1), properties=["Election Safety", no_commit]).counterexample.violated
+        'Nothing is committed'
     """
-    problem = new_check(bounds, None if rules is Raft else rules, properties)
+    known = [bound.name for bound in fields(Bounds)]
+    for name in changed_bounds:
+        if name not in known:
+            similar = [*known, "properties", "max_states", "max_seconds"]
+            raise unknown_name("argument", name, similar, "expected a field of Bounds, such as servers")
+    bounds = replace(bounds or Bounds(), **changed_bounds)
+    problem = new_check(bounds, None if rules is Raft else rules, tuple(properties))
     (level,) = run_levels([problem], Resources(SearchLimits(max_states=max_states, max_seconds=max_seconds)))
     return level.result
 
@@ -430,7 +465,7 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
 
 
 def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Property]:
-    """Return the properties that a check names.
+    """Return the built-in properties that a check names, and the user's own.
 
     If the rules do not support membership changes, the search is not required to reach situations that involve them.
     """
@@ -445,7 +480,7 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
     wanted = set(problem.properties)
     if has_fixed_members(rules):
         wanted -= {situation.property.name for situation in reachability_of_changes(bounds.servers)}
-    return [checked for checked in known if checked.name in wanted]
+    return [*problem.own_properties, *(checked for checked in known if checked.name in wanted)]
 
 
 # 5. Searches

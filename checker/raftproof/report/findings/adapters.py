@@ -15,7 +15,6 @@ from raftproof.adapter.verdict import AdapterJudgement, KitSearch
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judgement import deviation_text
-from raftproof.junit import JunitCase
 from raftproof.oracle.trace.details import beyond_queue_model_text, queue_model_rows
 from raftproof.report.findings.content import (
     CoverageSection,
@@ -30,6 +29,7 @@ from raftproof.report.findings.content import (
 )
 from raftproof.report.findings.duties import duty_details, duty_sections, duty_summary, times_neglected
 from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
+from raftproof.report.junit import JunitCase
 from raftproof.report.narration.schedules import narrate_schedule
 from raftproof.wording import counted, listed, listed_briefly, server_phrase
 from raftspec import properties

@@ -12,7 +12,7 @@ import msgspec
 
 from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.merging import AnyReproduction, Finding, R
-from raftproof.junit import JunitCase
+from raftproof.report.junit import JunitCase
 from raftproof.report.narration.records import Narration
 from raftproof.wording import span
 

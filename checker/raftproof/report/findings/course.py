@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Sequence
 from functools import partial
 
-from raftproof.junit import JunitCase
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
@@ -14,6 +13,7 @@ from raftproof.report.findings.content import (
     not_covered_summary,
     shown_findings,
 )
+from raftproof.report.junit import JunitCase
 from raftproof.threads.lab.course import CourseFailure, CourseJudgement, CourseRun
 from raftproof.threads.schedules import SECOND
 from raftproof.wording import counted

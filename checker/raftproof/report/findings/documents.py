@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from raftproof.judgement import document_of
-from raftproof.junit import JunitCase, junit_outcome, junit_xml
 from raftproof.report.findings.content import FindingsReport, ShownReproduction
 from raftproof.report.findings.text import finding_lines
+from raftproof.report.junit import JunitCase, junit_outcome, junit_xml
 from raftproof.wrapping import MAX_COLUMNS
 
 

@@ -60,6 +60,15 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     return "\n\n".join(join_lines(block) for block in blocks if block)
 
 
+def stories_text(report: FindingsReport) -> str:
+    """Return the story of each finding, and any doubts about the adapter, without advice for the command line."""
+    columns = text_columns()
+    blocks = [list(finding_lines(finding, columns, BRIEF_STEPS)) for finding in report.findings]
+    if report.self_check and report.self_check[1]:
+        blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
+    return "\n\n".join(map(join_lines, blocks))
+
+
 def list_lines(report: FindingsReport) -> Iterator[str]:
     if report.findings:
         yield "Findings, the most severe first:"

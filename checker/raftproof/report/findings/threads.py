@@ -5,7 +5,6 @@ from functools import partial
 
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY
-from raftproof.junit import JunitCase
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
@@ -17,6 +16,7 @@ from raftproof.report.findings.content import (
     shown_findings,
     statistics_remark,
 )
+from raftproof.report.junit import JunitCase
 from raftproof.report.narration.threads import TimelineNarrator
 from raftproof.threads.reproductions import FEATURES, RunReproduction
 from raftproof.threads.verdict import ThreadsJudgement

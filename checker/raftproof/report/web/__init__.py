@@ -6,6 +6,7 @@ lay them out, and let the reader move through the steps.
 
 from collections.abc import Sequence
 
+from raftproof.arguments import checks_arguments
 from raftproof.engine import Counterexample
 from raftproof.model import Property, System
 from raftproof.report.labels import labels_for
@@ -17,6 +18,7 @@ from raftproof.report.web.system_explorer import Explorer, first_steps_of
 __all__ = ["explorer", "html_report"]
 
 
+@checks_arguments
 def explorer(
     system: System,
     properties: Sequence[Property] = (),
@@ -52,6 +54,7 @@ def explorer(
     serve(live.page(address), live, port, browser)
 
 
+@checks_arguments
 def html_report(
     system: System, properties: Sequence[Property], counterexample: Counterexample, *, draw: Draw | None = None
 ) -> str:

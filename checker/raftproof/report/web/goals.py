@@ -10,14 +10,16 @@ from typing import Any, NamedTuple
 
 from raftproof.budget import LimitKind, SearchProgress
 from raftproof.engine import GlobalState, Result, check
-from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.model import (
+    DEFER,
     START,
     ActionConstraint,
+    Deferral,
     LabelledConstraint,
     Network,
+    Process,
     Property,
     Send,
     Step,
@@ -237,6 +239,28 @@ def resumed(system: System, state: GlobalState) -> System:
         process.initial = start
     constraint = None if system.constraint is None else ResumedConstraint(system.constraint, state.ghost)
     return replace(system, processes=processes, constraint=constraint, permute=None)
+
+
+def without_raising(system: System) -> System:
+    wrapped = {id(process): NonRaisingProcess(process) for process in system.processes}
+    return replace(system, processes=[wrapped[id(process)] for process in system.processes])
+
+
+class NonRaisingProcess:
+    """A process without the steps that raise, as these would end the search early."""
+
+    def __init__(self, process: Process) -> None:
+        self._process = process
+        self.initial = process.initial
+        self.inputs = process.inputs
+
+    def step(self, state: Any, input: Any) -> Step | Deferral | None:
+        try:
+            return self._process.step(state, input)
+        except MemoryError:
+            raise
+        except Exception:
+            return DEFER
 
 
 class ResumedConstraint(LabelledConstraint):

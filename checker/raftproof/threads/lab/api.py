@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from pathlib import Path
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import unknown_name
 from raftproof.threads.api import Progress, judge_program, replay_program
 from raftproof.threads.lab.folder import build_lab
@@ -19,6 +20,7 @@ def faults_beyond(part: str) -> list[str]:
     return WITHOUT_BY_PART[part.upper()]
 
 
+@checks_arguments
 def judge_lab(
     folder: str | Path,
     *,
@@ -79,6 +81,7 @@ def judge_lab(
     )
 
 
+@checks_arguments
 def replay_lab(
     folder: str | Path,
     schedule: str | Path,

@@ -11,6 +11,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.findings.budget import SuiteProgress
 from raftproof.findings.causes import DeviatingStep
@@ -115,6 +116,7 @@ class CourseJudgement(SuiteJudgement[CourseFailure]):
     log: bytes = b""
 
 
+@checks_arguments
 def run_course_tests(
     folder: str | Path,
     *,

@@ -34,6 +34,7 @@ from raftproof.engine.abstraction.steps import ClockReading
 from raftproof.engine.abstraction.voting import permits_vote, voting_cases
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.symmetry import AsymmetryError
+from raftproof.errors import UsageError
 from tests.conftest import cases
 
 LAST_ROUND = 2
@@ -324,5 +325,5 @@ def test_wrong_paxos_has_a_shrunk_counterexample() -> None:
     ],
 )
 def test_an_invalid_clock_is_refused(make: Callable[[], object]) -> None:
-    with pytest.raises(ModelError, match=r"expected|needs"):
+    with pytest.raises((ModelError, UsageError), match=r"expected|needs"):
         make()

@@ -429,7 +429,7 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: simulate(chat(2), [], seed=-1), "seed must be a whole number, at least 0, not -1"),
         (lambda: simulate(chat(2), [], seed=1, steps=0), "steps must be a whole number, at least 1"),
         (lambda: simulate(chat(2), [], seed=1, walks=0), "walks must be a whole number, at least 1"),
-        (lambda: simulate(chat(2), [], seed=1.5), "seed must be"),  # type: ignore[arg-type]
+        (lambda: simulate(chat(2), [], seed=1.5), "invalid seed 1.5"),  # type: ignore[arg-type]
         (lambda: simulate(chat(2), [], seed=1, max_seconds=-1), "max_seconds must be at least 0"),
         (lambda: simulate(chat(2), [PROPERTIES[0], PROPERTIES[0]], seed=1), "the same name"),
         (lambda: simulate(token_ring(2, Network.FIFO, False), [RECOVERABLE], seed=1), "recoverable.; explore"),

@@ -185,7 +185,7 @@ def test_the_tolerance_of_flexible_quorums() -> None:
         ("n % (n - n)", "invalid rule n % (n - n): it divides by zero for n = 1"),
         ("n // (n - 2000)", "invalid rule n // (n - 2000): it divides by zero for n = 2000"),
         ("n if n // (n // 3000 - 1) < n else n", "divides by zero for n = 3000"),
-        (3, "invalid rule 3: expected a text or a function of n"),
+        (3, "invalid rule 3: expected a string, a function of 1 argument"),
     ],
 )
 def test_an_invalid_rule_raises_usage_error(rule: Any, says: str) -> None:
@@ -222,7 +222,7 @@ def looks_at_its_type_far_away(n: Any) -> Any:
         (lambda n: n / 2, r"rule\(n\): it returns 0.5 for n = 1; expected an integer"),
         (lambda n: None, r"rule\(n\): it returns None for n = 1"),
         (lambda n: n > 0, r"rule\(n\): it returns True for n = 1"),
-        (lambda: 3, r"rule\(n\): it fails for n = 1: TypeError"),
+        (lambda: 3, "expected a string, a function of 1 argument"),
         (lambda n: n.bit_length(), r"rule\(n\): it fails for a symbolic n \(AttributeError"),
         (lambda n: 10 // (n - 3), "divides by zero for n = 3"),
         (looks_at_its_type, r"looks_at_its_type\(n\): it returns 3 for n = 3, but its formula gives 2"),
