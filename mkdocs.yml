@@ -35,6 +35,7 @@ plugins:
         python:
           paths: [checker, impl, spec]
           options:
+            preload_modules: [raftimpl, raftspec]  # raftproof exports some of their names
             heading_level: 3
             show_root_heading: true
             show_root_full_path: false
