@@ -96,3 +96,9 @@ def test_an_unreadable_story_shows_who_proposed_a_command_and_invents_no_term() 
     assert story.index("s0 gets the command x1") < story.index("s0 applies x1")
     assert end.startswith(":")
     assert "log [x1]" in end
+
+
+def test_a_printed_judgement_tells_the_story() -> None:
+    text = str(report_of(recorded_events()).judgement)
+    assert text.startswith("REJECT")
+    assert "At the end" in text
