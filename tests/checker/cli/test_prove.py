@@ -172,7 +172,7 @@ def test_a_rule_that_may_be_vacuous_is_not_proved(
         (["code", "--smtlib", "/dev/null/x"], "--smtlib"),
         (["quorum", "--rule", ""], "invalid rule '': expected an expression"),
         (["quorum", "--rule", "__import__('os')"], "or a formula in n"),
-        (["quorum", "--rule", "n / 2"], "write //, which rounds down"),
+        (["quorum", "--rule", "n / 2"], "write ceil(n / 2)"),
         (["quorum", "--rule", "n +"], "syntax error"),
         (["quorum", "--rule", "n // 0"], "invalid rule n // 0: it divides by zero for n = 1"),
         (["quorum", "--rule", "10 // (n - 3)"], "invalid rule 10 // (n - 3): it divides by zero for n = 3"),

@@ -186,9 +186,10 @@ def prove_quorum(
     changes, or proves that there is none. Add --verbose to get the plan as a script of etcdctl commands.
 
     To try quorums other than majorities, pass a formula, as in --rule '(2*n)//3 + 1'. The formula computes the quorum
-    size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. Without a deployment,
-    the command proves that the formula is safe for every n, or shows the smallest counterexample. The proof also covers
-    membership changes in which one server joins or leaves.
+    size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. Within ceil or floor,
+    it may use exact fractions, as in 'ceil((n+1)/2)'. Without a deployment, the command proves that the formula is safe
+    for every n, or shows the smallest counterexample. The proof also covers membership changes in which one server
+    joins or leaves.
 
     Instead of a size, --rule can say exactly which servers form a quorum. Combine the names of servers and zones with
     majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes, write
@@ -226,7 +227,9 @@ def prove_quorum(
         given.pop(output_option, None)
     kinds = ("rule", "election_rule", "commit_rule", "read_rule", "write_rule")
     rules = {name: given.pop(name) for name in kinds if name in given}
-    rules |= {name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)")}
+    rules |= {
+        name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)", "majority(N)")
+    }
     require_writable(json, picture)
     with interruptible_z3():
         report = prove_and_export(partial(answer, rules, given, verbose), smtlib)

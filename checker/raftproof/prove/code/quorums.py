@@ -27,7 +27,7 @@ from raftproof.prove.interpreter.path import SYMBOL, Effort, path
 from raftproof.prove.interpreter.source import class_member, definition_of, inside
 from raftproof.prove.interpreter.terms import Term, as_z3, if_else
 from raftproof.prove.interpreter.values import RecordValue, number
-from raftproof.prove.quorum.rule_text import RuleText, parsed
+from raftproof.prove.quorum.rule_text import RuleText
 from raftspec.quorum import greatest_index_held_by
 
 MAJORITY = VOTER_COUNT / 2 + 1
@@ -124,8 +124,8 @@ def with_quorum_rules(
     for rule in overrides(base, ("quorum", "is_quorum", "index_held_by_quorum")):
         raise UsageError(f"conflicting quorums: {base.__name__} overrides {rule}; expected no quorum rule with it")
     # RuleText accepts only arithmetic, so it is safe to execute the text.
-    texts = (RuleText("n // 2 + 1" if rule is None else rule).text for rule in (election_rule, commit_rule))
-    election, commit = (ast.unparse(parsed(text)) for text in texts)
+    rules = (RuleText("n // 2 + 1" if rule is None else rule) for rule in (election_rule, commit_rule))
+    election, commit = (ast.unparse(rule.tree) for rule in rules)
     source = SOURCE.format(election=election, commit=commit) + (FIXED_MEMBERS_SOURCE if fixed_members else "")
     file = f"<quorums of {election} and {commit}{', fixed members' if fixed_members else ''}>"
     linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)

@@ -8,16 +8,19 @@ import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
+from raftproof.prove.quorum.rule_functions import FunctionFormula, NoFormulaError, trace_function
 from raftproof.prove.quorum.rule_text import RuleText
-from raftproof.prove.quorum.symbolic_int import HOW_TO_WRITE, SymbolicInt, symbolic_int
+from raftproof.prove.quorum.symbolic_int import SymbolicInt
 from raftproof.prove.smtlib import recording
 from raftspec.quorum import majority
 
 CHECKED_UP_TO = 1_000
 """The largest cluster for which a rule is executed."""
 
-COMPARED_UP_TO = 20
-"""The largest cluster for which the formula is compared with the function."""
+COMPARED_SIZES = (*range(1, 21), 100, 101, 999, CHECKED_UP_TO)
+"""The clusters for which the formula is compared with the function."""
+
+SUPPORTED = "expected only + - * / // % >>, comparisons, if, min, max, int, math.ceil and math.floor"
 
 QuorumRule = str | Callable[[Any], Any]
 
@@ -28,7 +31,8 @@ n = z3.Int("n")
 class QuorumSizes:
     """A rule and its quorum sizes: `sizes[n]` servers are a quorum of n; `sizes[0]` is unused.
 
-    `formula` is the size for every n, and `defined` the condition for it to exist.
+    `formula` is the size for every n, and `defined` the condition for it to exist. If the rule `uses_floats`, the
+    formula is about exact fractions, and agrees with the rule up to FLOATS_EXACT_UP_TO servers.
     """
 
     text: str
@@ -36,6 +40,7 @@ class QuorumSizes:
     sizes: tuple[int, ...]
     formula: Any
     defined: Any
+    uses_floats: bool = False
 
     def at(self, servers: int) -> int:
         return self.sizes[servers] if servers < len(self.sizes) else executed(self.compute, self.text, servers)
@@ -45,37 +50,44 @@ class QuorumSizes:
         return z3.substitute(self.formula, (n, servers))
 
 
-def sizes_of(rule: QuorumRule | None) -> QuorumSizes:
-    """Read a rule: a text, a function of n, or None for a majority.
+def sizes_of(rule: QuorumRule | None, is_maximum: bool = False) -> QuorumSizes:
+    """Read a rule: a text, a function of n, or None for a majority. For `is_maximum`, see `RuleText`.
 
     It is called with numbers and with a symbolic integer, and the results must agree. Raises UsageError if the rule
     cannot be parsed, does not return an integer, divides by zero, or is a function without a formula.
     """
-    compute, text = function_of(rule)
+    compute, text = function_of(rule, is_maximum)
     sizes = (0, *(executed(compute, text, servers) for servers in range(1, CHECKED_UP_TO + 1)))
-    try:
-        result = symbolic_int(compute(SymbolicInt(n)))
-    except UsageError:
-        raise
-    except Exception as error:
-        reason = f"{type(error).__name__}: {error}"
-        raise UsageError(f"invalid rule {text}: it fails for a symbolic n ({reason}); {HOW_TO_WRITE}") from error
-    for servers in range(1, COMPARED_UP_TO + 1):
+    result, uses_floats = formula_of(compute, text)
+    for servers in COMPARED_SIZES:
         value = z3.simplify(z3.substitute(result.term, (n, z3.IntVal(servers))))
         if not z3.is_int_value(value) or value.as_long() != sizes[servers]:
             raise UsageError(
                 f"invalid rule {text}: it returns {sizes[servers]} for n = {servers}, but its formula gives {value}; "
                 "expected the same result for an integer and a symbolic n"
             )
-    return QuorumSizes(text, compute, sizes, result.term, z3.simplify(result.defined))
+    return QuorumSizes(text, compute, sizes, result.term, z3.simplify(result.defined), uses_floats)
 
 
-def function_of(rule: QuorumRule | None) -> tuple[Callable[[Any], Any], str]:
+def formula_of(compute: Callable[[Any], Any], text: str) -> FunctionFormula:
+    """Return the formula of a rule. Raises UsageError if the rule is a function that cannot be followed."""
+    if isinstance(compute, RuleText):
+        return FunctionFormula(compute(SymbolicInt(n)), uses_floats=False)
+    try:
+        return trace_function(compute, n)
+    except NoFormulaError as error:
+        raise UsageError(f"invalid rule {text}: {error}") from error
+    except Exception as error:
+        reason = f"{type(error).__name__}: {error}"
+        raise UsageError(f"invalid rule {text}: it fails for a symbolic n ({reason}); {SUPPORTED}") from error
+
+
+def function_of(rule: QuorumRule | None, is_maximum: bool = False) -> tuple[Callable[[Any], Any], str]:
     """Return a rule as a function, with its name. Raises UsageError for other types."""
     if rule is None:
         return majority, "majority(n)"
     if isinstance(rule, str):
-        read = RuleText(rule)
+        read = RuleText(rule, is_maximum)
         return read, read.text
     if not callable(rule):
         raise UsageError(f"invalid rule {rule!r}: expected a text or a function of n")

@@ -8,14 +8,17 @@ import operator
 import warnings
 from collections.abc import Callable
 from functools import reduce
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import Any
 
 from raftproof.errors import UsageError
+from raftproof.prove.quorum.rule_fractions import FractionRewriter
 from raftproof.prove.quorum.symbolic_int import SymbolicBool, SymbolicInt, chosen, symbolic_int
 
 MAX_CHARACTERS = 200
 MAX_NODES = 100
+MAX_REWRITTEN_NODES = 2_000
+"""The limit for a rule without its fractions. Each nested int() triples the size."""
 MAX_NUMBER = 10**9
 
 ARITHMETIC: dict[type, Callable[[Any, Any], Any]] = {
@@ -36,26 +39,27 @@ COMPARISONS: dict[type, Callable[[Any, Any], Any]] = {
 }
 CHOICES: dict[str, Callable[[Any, Any], Any]] = {"min": operator.le, "max": operator.ge}
 
-EXPECTED = "expected an expression of n, integers, + - * // %, parentheses, min, max and 'a if n > 3 else b'"
+EXPECTED = "expected an expression of n, numbers, + - * / // %, ceil, floor, min, max and 'a if n > 3 else b'"
 
 Compute = Callable[[Any], Any]
 """Computes the value of an expression from n, an int or a SymbolicInt."""
-
-ADVICE: dict[type, str] = {
-    ast.Div: "/ gives a fraction: write //, which rounds down",
-    ast.Pow: "** is not supported: write a product",
-}
 
 
 class RuleText:
     """A parsed quorum rule, callable with a number of servers or a symbolic one (`SymbolicInt`).
 
-    Raises UsageError if the text is invalid. A call may raise ZeroDivisionError.
+    Raises UsageError if the text is invalid. A call may raise ZeroDivisionError. With `is_maximum`, the text says how
+    many servers there are at most, instead of at least.
+
+    Attributes:
+        text: The rule as the user wrote it.
+        tree: The same rule in integer arithmetic.
     """
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, is_maximum: bool = False) -> None:
         self.text = " ".join(text.split())
-        self._compute = number(parsed(self.text), self.text)
+        self.tree = without_fractions(parsed(self.text), self.text, is_maximum)
+        self._compute = number(self.tree, self.text)
 
     def __call__(self, n: Any) -> Any:
         return self._compute(n)
@@ -89,6 +93,44 @@ def refusal(node: ast.expr, text: str, reason: str = "") -> UsageError:
     return UsageError(f"invalid {where}: {reason or EXPECTED}")
 
 
+def without_fractions(node: ast.expr, text: str, is_maximum: bool = False) -> ast.expr:
+    """Return a number of servers in integer arithmetic. Raises UsageError if it is a fraction that is not rounded."""
+
+    def limited(tree: ast.expr) -> ast.expr:
+        if any(islice(ast.walk(tree), MAX_REWRITTEN_NODES, None)):
+            raise UsageError(f"invalid rule {shown(text)}: too complex; expected fewer nested calls of int()")
+        return tree
+
+    rewriter = FractionRewriter(
+        text,
+        refusal=lambda part, reason: refusal(part, text, reason),
+        evaluate=lambda constant: number(limited(constant), text)(0),
+    )
+    numerator, denominator = rewriter.quotient(node)
+    number(limited(numerator), text)  # advice on rounding would not help a rule that has another fault
+    if denominator != 1:
+        raise refusal(node, text, rounding_advice(node, text, is_maximum))
+    return numerator
+
+
+def rounding_advice(node: ast.expr, text: str, is_maximum: bool) -> str:
+    """Return how to write a fraction as a whole number of servers without changing its meaning.
+
+    The rounding is not applied silently, because `(n+1)/2` is a majority in a textbook, but is unsafe in a Go program.
+    """
+    rounding, bound = ("floor", "at most") if is_maximum else ("ceil", "at least")
+    fraction = ast.get_source_segment(text, node)
+    advice = f"expected a whole number of servers; for {bound} {fraction} servers, write {rounding}({fraction})"
+    match node:
+        case (
+            ast.BinOp(left=ast.BinOp(op=ast.Div()), op=ast.Add())
+            | ast.BinOp(op=ast.Add(), right=ast.BinOp(op=ast.Div()))
+        ):
+            # Textbooks do not write n/2 + 1, but programs do.
+            return f"{advice}. If your / is the integer division of C, Go or Java, write // instead"
+    return advice
+
+
 def number(node: ast.expr, text: str) -> Compute:
     """Return the computation of a number. Raises UsageError if the expression is not supported."""
     match node:
@@ -104,7 +146,7 @@ def number(node: ast.expr, text: str) -> Compute:
             return lambda n: sign(unsigned(n))
         case ast.BinOp(left=left, op=op, right=right):
             if type(op) not in ARITHMETIC:
-                raise refusal(node, text, ADVICE.get(type(op), ""))
+                raise refusal(node, text, f"** is not supported; {EXPECTED}" if isinstance(op, ast.Pow) else "")
             operation = ARITHMETIC[type(op)]
             a = number(left, text)
             b = number(right, text)

@@ -27,6 +27,7 @@ from raftproof.prove.quorum.overlaps import (
     required_overlaps,
     rules_by_kind,
 )
+from raftproof.prove.quorum.rule_functions import FLOATS_EXACT_UP_TO
 from raftproof.prove.quorum.rule_sizes import (
     CHECKED_UP_TO,
     QuorumRule,
@@ -47,6 +48,7 @@ from raftproof.wording import counted, listed
 EQUAL_VOTES = "each server has one vote"
 SINGLE_CHANGES = "one server joins or leaves at a time"
 NOT_BYZANTINE = "servers may crash, but are not Byzantine"
+EXACT_DIVISION = f"/ in a Python function is exact (its floats give the same sizes for n <= {FLOATS_EXACT_UP_TO:,})"
 
 LISTED_SIZES = 5
 
@@ -114,6 +116,7 @@ class RuleResult(ProofResult):
         byzantine: The formula for the maximum number of Byzantine servers, or None if no server is Byzantine.
         other_progress: Like `progress`, for the read quorums and the fast quorums, if there are any.
         has_functions: Whether a rule was given as a Python function, so that `rules` contains only its name.
+        uses_floats: Whether a rule is a Python function that computes with floats. See `assumptions`.
     """
 
     rules: Mapping[str, str]
@@ -128,6 +131,7 @@ class RuleResult(ProofResult):
     checked_up_to: int = CHECKED_UP_TO
     other_progress: tuple[Availability, ...] = ()
     has_functions: bool = False
+    uses_floats: bool = False
 
     @property
     def overlap_clause(self) -> str:
@@ -168,7 +172,8 @@ class RuleResult(ProofResult):
         """The assumptions of the verdict."""
         changes = FIXED_MEMBERS if self.fixed_members else SINGLE_CHANGES
         faults = f"at most {self.byzantine} servers are Byzantine" if self.byzantine else NOT_BYZANTINE
-        return [EQUAL_VOTES, changes, faults, *[WITHOUT_ELECTIONS] * ("write" in self.rules)]
+        elections = [WITHOUT_ELECTIONS] if "write" in self.rules else []
+        return [EQUAL_VOTES, changes, faults, *elections, *([EXACT_DIVISION] if self.uses_floats else [])]
 
 
 @dataclass(frozen=True)
@@ -226,7 +231,9 @@ def check_quorum_rule(
     """Prove that quorums intersect as Raft requires, or find the smallest counterexample.
 
     Each rule is a formula for the quorum size in a cluster of n servers. Write the formula as a string such as
-    "n // 2 + 1", or as a Python function that uses only + - * // and %. The default quorum is a majority.
+    "n // 2 + 1" or "ceil((n + 1) / 2)", or as a Python function. Both may use + - * / // % >>, comparisons, if, min,
+    max, int, math.ceil and math.floor. Fractions in a string are exact; a function is refused if its result may depend
+    on the rounding errors of floats. The default quorum is a majority.
 
     Args:
         rule: The rule for both elections and commits.
@@ -258,7 +265,8 @@ def check_quorum_rule(
         raise UsageError("conflicting rules: expected fast quorums with elections, and without Byzantine servers")
     given = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
     sizes = {kind: sizes_of(each) for kind, each in given.items()}
-    fast, faulty = (None if each is None else sizes_of(each) for each in (fast_rule, byzantine))
+    fast = None if fast_rule is None else sizes_of(fast_rule)
+    faulty = None if byzantine is None else sizes_of(byzantine, is_maximum=True)
     first, second, *_ = sizes.values()
     same_rule = "election" in sizes and bool(first.formula.eq(second.formula))
     fixed_members = bool(fixed_members or fast or faulty or "write" in sizes)
@@ -283,6 +291,7 @@ def check_quorum_rule(
         fixed_members=fixed_members,
         byzantine=faulty.text if faulty else None,
         other_progress=tuple(progress_of(other, other) for other in (sizes.get("read"), fast) if other and not found),
+        uses_floats=any(each.uses_floats for each in (*sizes.values(), fast, faulty) if each),
     )
     if result.verdict in ("refuted", "vacuous"):
         return result

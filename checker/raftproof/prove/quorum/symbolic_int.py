@@ -1,7 +1,8 @@
 """Symbolic integers, to extract formulas from the functions of the specification.
 
 The operators build Z3 terms. Called with a symbolic integer, a function that only computes (`servers // 2 + 1`) returns
-its own formula, so the proof is about the code that runs. A function that branches on a value (`if n > 3`) is refused.
+its own formula, so the proof is about the code that runs. A function that branches on a value (`if n > 3`) is refused;
+`rule_functions` follows the branches of a user's function.
 """
 
 import operator
@@ -11,8 +12,6 @@ from typing import Any, NoReturn
 import z3
 
 from raftproof.errors import UsageError
-
-HOW_TO_WRITE = "write it with + - * // % alone, or as text, which may also use min, max and 'a if n > 3 else b'"
 
 Operation = Callable[[Any, Any], Any]
 """Makes a Z3 term of two others."""
@@ -39,7 +38,7 @@ class SymbolicValue:
         self.defined = z3.BoolVal(True) if defined is None else defined
 
     def __bool__(self) -> NoReturn:
-        raise UsageError(f"invalid rule: it branches on n, so it has no formula; {HOW_TO_WRITE}")
+        raise UsageError("invalid rule: it branches on n, so it has no formula")
 
 
 class SymbolicBool(SymbolicValue):
@@ -69,7 +68,7 @@ def computed(operation: Operation, divides: bool = False) -> tuple[Any, Any]:
 
 
 class SymbolicInt(SymbolicValue):
-    """A symbolic integer. Operations that need the concrete value (truth, rounding, `/`) raise UsageError."""
+    """A symbolic integer, with + - * // % and comparisons."""
 
     __add__, __radd__ = computed(operator.add)
     __sub__, __rsub__ = computed(operator.sub)
@@ -90,26 +89,6 @@ class SymbolicInt(SymbolicValue):
     def __pos__(self) -> "SymbolicInt":
         return self
 
-    def __index__(self) -> NoReturn:
-        raise UsageError(f"invalid rule: it needs n as a number, but n is symbolic; {HOW_TO_WRITE}")
-
-    __int__ = __index__
-    __float__ = __index__
-    __round__ = __index__
-    __floor__ = __index__
-    __ceil__ = __index__
-    __trunc__ = __index__
-
-    def __truediv__(self, other: object) -> NoReturn:
-        raise UsageError("invalid rule: / gives a fraction: write //, which rounds down")
-
-    __rtruediv__ = __truediv__
-
-    def __pow__(self, other: object) -> NoReturn:
-        raise UsageError("invalid rule: ** is not supported: write a product")
-
-    __rpow__ = __pow__
-
 
 def symbolic_int(value: object) -> SymbolicInt:
     """Convert an integer to a symbolic one. Raises UsageError for other values."""
@@ -128,7 +107,7 @@ def symbolic_value(value: object) -> SymbolicValue:
 
 
 def formula(function: Callable[[Any], Any], servers: Any) -> Any:
-    """Return a function's Z3 term. Raises UsageError if it does more than arithmetic."""
+    """Return the Z3 term of a function that only does integer arithmetic."""
     return symbolic_int(function(SymbolicInt(servers))).term
 
 

@@ -5,8 +5,9 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from raftproof.errors import UsageError
+from raftproof.prove.quorum.rule_fractions import ROUNDINGS, SIZE_NAMES
 from raftproof.prove.quorum.rule_sizes import executed
-from raftproof.prove.quorum.rule_text import CHOICES, MAX_NUMBER, number, parsed, refusal, shown
+from raftproof.prove.quorum.rule_text import CHOICES, MAX_NUMBER, number, parsed, refusal, shown, without_fractions
 from raftproof.prove.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least, majority_of
 
 MAX_CHARACTERS = 4_000
@@ -28,9 +29,9 @@ def is_expression(text: str) -> bool:
     """Return whether a rule is an expression over names, and no formula in n. Raises UsageError if it is neither."""
     match tree_of(text):
         case ast.Call(func=ast.Name(id=name)):
-            return name not in CHOICES
+            return name not in (*CHOICES, *ROUNDINGS)
         case ast.Name(id=name):
-            return name != "n"
+            return name not in SIZE_NAMES
         case ast.Constant(value=str()):
             return True
         case ast.BoolOp(values=values):
@@ -80,6 +81,7 @@ class Reader(NamedTuple):
                 return [(1, FUNCTIONS[name](*self.parts(arguments, depth)))]
             case ast.Call(func=ast.Name(id="at_least"), args=[size, *arguments], keywords=[]) if arguments:
                 parts = self.parts(arguments, depth)
-                threshold = executed(number(size, self.text), shown(self.text), any_of(*parts).total)
+                compute = number(without_fractions(size, self.text), self.text)
+                threshold = executed(compute, shown(self.text), any_of(*parts).total)
                 return [(1, at_least(threshold, *parts))]
         raise refusal(node, self.text, EXPECTED)

@@ -203,22 +203,19 @@ def half(n: int) -> int:
 
 
 def looks_at_its_type(n: Any) -> Any:
-    return n if isinstance(n, int) else n // 2 + 1
+    return n if type(n) is int else n // 2 + 1
 
 
 def looks_at_its_type_far_away(n: Any) -> Any:
-    return n // 2 + 1 if isinstance(n, int) else n // 2 + 1 - n // 2000
+    return n // 2 + 1 if type(n) is int else n // 2 + 1 - n // 2000
 
 
 @pytest.mark.parametrize(
     ("rule", "says"),
     [
         (looks_at_its_type_far_away, "its formula gives disjoint quorums for n = 2000, but calling it does not"),
-        (lambda n: n // 2 + 1 if n > 3 else n, "branches on n"),
-        (lambda n: max(n // 2 + 1, 3), "branches on n"),
-        (lambda n: int(n // 2) + 1, "as a number, but n is symbolic"),
-        (lambda n: [n][n - n], "as a number, but n is symbolic"),
-        (lambda n: {n: 1}[n], r"rule\(n\): it fails for a symbolic n \(TypeError"),
+        (lambda n: [n][n - n], "it needs the value of n"),
+        (lambda n: {n: 1}[n], "it needs the value of n"),
         (lambda n: n / 2, r"rule\(n\): it returns 0.5 for n = 1; expected an integer"),
         (lambda n: None, r"rule\(n\): it returns None for n = 1"),
         (lambda n: n > 0, r"rule\(n\): it returns True for n = 1"),
