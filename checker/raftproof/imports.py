@@ -74,6 +74,11 @@ class UserModuleFinder:
 USER_MODULES = UserModuleFinder()
 
 
+def is_module_name(text: str) -> bool:
+    """Return whether a text names a module, such as "package.rules", rather than a file."""
+    return all(part.isidentifier() for part in text.split(".")) and not text.endswith(".py")
+
+
 def allow_user_module(name: str, folder: Path) -> None:
     """Let a module that the user has named be imported from a folder, and let it import its neighbours there."""
     USER_MODULES.folders[name.partition(".")[0]] = folder

@@ -31,11 +31,12 @@ from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
 from raftproof.adapter.tapes.corpus import SavedCorpus
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError, unknown_name
+from raftproof.errors import UsageError
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.model import Network
+from raftproof.names import known_name
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator
@@ -124,7 +125,8 @@ def judge_adapter(
     """
     started = time.monotonic()
     require_valid_budget(effort, seed, max_seconds)
-    require_valid_selection(servers, only)
+    require_valid_servers(servers)
+    only = [known_name("method", method, METHODS) for method in only]
     setup = ClusterSetup(seed=seed, network=network_named(network))
     methods = tuple(method for method in METHODS if method in only or not only)
     deadline = None if max_seconds is None else time.time() + max_seconds
@@ -167,12 +169,9 @@ def code_coverage_of(suite: AdapterSuite, recording: CoverageRecording | None, c
     return CodeCoverage(not_measured="the suite ended early")
 
 
-def require_valid_selection(servers: int | None, only: Collection[str]) -> None:
+def require_valid_servers(servers: int | None) -> None:
     if servers is not None and not 1 <= servers <= MAX_SERVERS:
         raise UsageError(f"invalid servers {servers}: expected 1 to {MAX_SERVERS}")
-    for method in only:
-        if method not in METHODS:
-            raise unknown_name("method", method, METHODS)
 
 
 def accepted(baseline: str | Path | None, allow: Collection[str]) -> tuple[BaselineEntry, ...]:
@@ -193,8 +192,7 @@ def single_exploration(
         bounds = replace(explore, network=network or capabilities.network)
         require_capable(capabilities, bounds)
         return ExplorationPart(Exploration("your bounds", bounds), None, max_states=max_states)
-    if explore not in EXPLORATIONS:
-        raise unknown_name("exploration", explore, EXPLORATIONS)
+    explore = known_name("exploration", explore, EXPLORATIONS)
     exploration = fitted(EXPLORATIONS[explore], capabilities) or EXPLORATIONS[explore]
     require_capable(capabilities, exploration.bounds)
     return ExplorationPart(exploration, exploration.must_reach, max_states=max_states)

@@ -18,12 +18,12 @@ from raftproof.cli.options import (
     FEATURES,
     NETWORK,
     SETTINGS,
-    one_of,
     parse_candidates,
     parse_cut,
 )
 from raftproof.errors import UsageError
 from raftproof.model import Network
+from raftproof.names import known_name
 from raftproof.raft.bounds import Bounds
 
 CommandFunction = Callable[..., int]
@@ -144,7 +144,7 @@ def parse_network(name: str) -> Network:
     """Return the network of a name. Raises UsageError."""
     if name.lower() == "ordered":  # Stateright's name; the closest spelling, "unordered", means the opposite
         raise UsageError(f"unknown network {name!r}: did you mean 'fifo'?")
-    return Network(one_of("network", name, [network.value for network in Network]))
+    return Network(known_name("network", name, [network.value for network in Network]))
 
 
 def named_bounds(context: typer.Context) -> set[str]:

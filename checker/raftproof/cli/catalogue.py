@@ -90,7 +90,7 @@ EVERYDAY_OPTIONS = {
     "explorer": "--servers --rules --mutant --html --port",
     "mutants": "--list --rules --save",
     "fault-tolerance": "--servers --cut --down --pre-vote --picture",
-    "prove": "--rules --mutant --workers --json",
+    "prove": "--list --rules --mutant --workers --json",
     "prove quorum": "--servers --zones --survive --down --replace",
     "judge history": "--model --picture --max-seconds",
     "judge trace": "--format --allow --strict",

@@ -6,7 +6,7 @@ import typer
 
 from raftproof.bundle.sources import ROOT
 from raftproof.cli.exits import SUCCESS
-from raftproof.errors import unknown_name
+from raftproof.names import known_name
 from raftproof.report.markdown_text import reflow_markdown
 from raftproof.wrapping import wrapped
 
@@ -32,7 +32,6 @@ def docs(page: Annotated[str | None, PAGE] = None) -> int:
         return SUCCESS
     # Comments and links name a page by its file.
     name = page.partition("#")[0].removeprefix("docs/").removeprefix("../").removesuffix(".md")
-    if name not in pages:
-        raise unknown_name("page", page, pages, "raftproof docs lists all pages")
+    name = known_name("page", name, pages, "raftproof docs lists all pages")
     typer.echo(reflow_markdown(pages[name]), nl=False)
     return SUCCESS

@@ -9,6 +9,7 @@ import typer
 from raftproof.bundle.projects import LANGUAGES, STYLES, write_project
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
+from raftproof.names import known_name
 from raftproof.wrapping import wrapped
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
@@ -33,8 +34,8 @@ def adapter(
       raftproof new adapter --language go my_adapter
       raftproof new adapter --language python --style event-loop my_adapter
     """
-    name = o.one_of("language", language.lower(), LANGUAGES)
-    write_project(name, directory, o.one_of("style", style, STYLES))
+    name = known_name("language", language, LANGUAGES)
+    write_project(name, directory, known_name("style", style, STYLES))
     project = LANGUAGES[name]
     introduction = "\n".join(wrapped(f"To try it, you need {project.needs}:"))
     typer.echo(

@@ -1,17 +1,15 @@
 """The options that several commands share, and functions that parse and validate the values of options."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from random import SystemRandom
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 import typer
 
-from raftproof.errors import UsageError, missing_extra, unknown_name
-
-Name = TypeVar("Name", bound=str)
+from raftproof.errors import UsageError, missing_extra
 
 
 class OptionGroup(NamedTuple):
@@ -58,7 +56,8 @@ SetOption = Annotated[
 ]
 ModelArgument = Annotated[str | None, typer.Argument(metavar="[MODEL]", help=MODEL_HELP)]
 RulesOption = Annotated[
-    str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
+    str | None,
+    SUBJECT.option("FILE:CLASS", "Use your subclass of Raft, such as my_rules.py:MyRaft or my_rules:MyRaft."),
 ]
 PropertyOption = Annotated[
     list[str] | None, SUBJECT.option("NAME", "Check only this property. May be repeated.", "--property")
@@ -89,15 +88,6 @@ BYTES_BY_UNIT = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
 
 def seed_or_random(seed: int | None) -> int:
     return SystemRandom().randrange(2**32) if seed is None else seed
-
-
-def one_of(kind: str, value: str, names: Iterable[Name]) -> Name:
-    """Return the name that equals a value. Raises UsageError if there is none."""
-    known = list(names)
-    for name in known:
-        if name == value:
-            return name
-    raise unknown_name(kind, value, known)
 
 
 def require_range(option: str, number: int | None, least: int, most: int | None = None) -> None:
@@ -168,7 +158,9 @@ def parse_server(option: str, name: str, names: Sequence[str]) -> int:
     for spelling in (name, f"s{name}"):
         if spelling in names:
             return names.index(spelling)
-    raise UsageError(f"invalid server {name} in {option}: expected {names[0]} to {names[-1]}")
+    # An adapter's servers do not accept "s1", which could mean the first server or, as in `check`, the second.
+    numbering = "; an adapter's servers are numbered from 1, so s0 of raftproof check is 1" if names[0] == "1" else ""
+    raise UsageError(f"invalid server {name} in {option}: expected {names[0]} to {names[-1]}{numbering}")
 
 
 def parse_weights(text: str) -> tuple[int, ...]:

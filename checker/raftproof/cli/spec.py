@@ -6,6 +6,7 @@ from typing import Annotated
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.cli.output import write_or_print
+from raftproof.names import known_name
 from raftproof.prove.export import specification_text, tla_config, tla_module
 from raftproof.report.markdown_text import reflow_markdown
 
@@ -31,7 +32,7 @@ def spec(format: Annotated[str, FORMAT] = "text", output: Annotated[Path | None,
       java -cp tla2tools.jar tlc2.TLC -config Raft.cfg Raft.tla
     """
     module_name = output.stem if output else "Raft"
-    match o.one_of("format", format, FORMATS):
+    match known_name("format", format, FORMATS):
         case "tla":
             text = tla_module(name=module_name)
         case "tla-config":

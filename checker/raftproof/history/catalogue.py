@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
-from raftproof.errors import unknown_name
 from raftproof.history.events import ClientEvent, ClientHistory
 from raftproof.history.formats import jepsen, robustness
 from raftproof.history.formats.edn import edn_value
@@ -15,6 +14,7 @@ from raftproof.history.models.etcd import Etcd
 from raftproof.history.models.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftproof.history.values import text_of
 from raftproof.lines import Lines
+from raftproof.names import find_name, known_name
 from raftproof.saved_files import FileKind, parse_signature, wrong_kind
 
 
@@ -82,11 +82,13 @@ UNSUPPORTED_WORKLOADS = {
 """The functions of Maelstrom's workloads that have no model here, so that an error can name the workload."""
 
 
-def require_names(form: str | None, model: object) -> None:
-    if form is not None and form not in FORMATS:
-        raise unknown_name("format", form, FORMATS)
-    if isinstance(model, str) and ALIASES.get(model, model) not in MODELS:
-        raise unknown_name("model", model, MODELS)
+def resolve_names(form: str | None, model: str | Model | None) -> tuple[str | None, str | Model | None]:
+    """Return a format and a model with their names spelled as in the catalogue. Raises UsageError."""
+    if form is not None:
+        form = known_name("format", form, FORMATS)
+    if isinstance(model, str):
+        model = find_name(model, ALIASES) or known_name("model", model, MODELS)
+    return form, model
 
 
 def require_no_trace(lines: Lines) -> None:

@@ -17,8 +17,8 @@ from typing import Any
 
 from raftproof.arguments import checks_arguments
 from raftproof.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
-from raftproof.errors import UsageError, unknown_name
-from raftproof.history.catalogue import require_names
+from raftproof.errors import UsageError
+from raftproof.history.catalogue import resolve_names
 from raftproof.history.details import anomaly_violation, details, reached_limits, search_violation
 from raftproof.history.events import (
     UNKNOWN,
@@ -45,6 +45,7 @@ from raftproof.history.shrinking import explain
 from raftproof.history.watches.search import WatchSearch
 from raftproof.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
 from raftproof.lines import Record
+from raftproof.names import known_name
 
 MAX_CONFIGURATIONS = 2_000_000
 """The default limit on the configurations that a search may visit. Most histories need only thousands."""
@@ -138,11 +139,9 @@ def judge_history(
         process 1: read -> nil
     """
     start = time.monotonic()
-    require_names(format, model)
+    format, model = resolve_names(format, model)
     allow = [allow] if isinstance(allow, str) else allow
-    for name in allow:
-        if name not in DOUBT_NAMES:
-            raise unknown_name("name for --allow", name, DOUBT_NAMES)
+    allow = [known_name("name for --allow", name, DOUBT_NAMES) for name in allow]
     limits = SearchLimits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
@@ -188,10 +187,8 @@ def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> H
 
 def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
     """Return the judgement that applies if no check finds a violation. Raises UsageError for a bad `consistency`."""
-    consistency = consistency or model.consistencies[0]
-    if consistency not in model.consistencies:
-        advice = f"the model {model.name} has {', '.join(model.consistencies)}"
-        raise unknown_name("consistency", consistency, model.consistencies, advice)
+    advice = f"the model {model.name} has {', '.join(model.consistencies)}"
+    consistency = known_name("consistency", consistency or model.consistencies[0], model.consistencies, advice)
     aim = AIMS.get(consistency, consistency)
     return HistoryJudgement(
         subject=history.name,

@@ -4,13 +4,14 @@ import ast
 import sys
 import traceback
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, redirect_stdout
+from contextlib import contextmanager, redirect_stdout, suppress
+from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError, RaftproofError, UsageError, unknown_name
-from raftproof.imports import allow_user_module
+from raftproof.imports import allow_user_module, is_module_name
 from raftproof.model.properties import Property
 from raftproof.model.system import System
 
@@ -29,11 +30,24 @@ class ModelFile(NamedTuple):
 
 
 def is_model_file(argument: str) -> bool:
-    return argument.endswith(".py") or argument.rpartition(":")[0].endswith(".py")
+    """Return whether an argument has the form FILE.py, FILE.py:NAME or MODULE:NAME."""
+    source, _, name = argument.rpartition(":")
+    return argument.endswith(".py") or source.endswith(".py") or (is_module_name(source) and name.isidentifier())
+
+
+def _file_of_module(module: str) -> str:
+    """Return the file of a module in the current directory, or else of an installed one."""
+    local = Path(*module.split(".")).with_suffix(".py")
+    if not local.is_file():
+        with suppress(ImportError, ValueError):
+            spec = find_spec(module)
+            if spec and spec.origin and spec.origin.endswith(".py"):
+                return spec.origin
+    return str(local)
 
 
 def load_model(argument: str, settings: Sequence[str] = ()) -> ModelFile:
-    """Run FILE.py or FILE.py:NAME; return its PROPERTIES, and the system in NAME, by default in SYSTEM.
+    """Run FILE.py, FILE.py:NAME or MODULE:NAME; return its PROPERTIES, and the system in NAME, by default in SYSTEM.
 
     Each of the `settings` is NAME=VALUE. It replaces the value in an assignment at the top level of the file.
 
@@ -42,8 +56,9 @@ def load_model(argument: str, settings: Sequence[str] = ()) -> ModelFile:
         FormatError: The file raises an exception, or a variable is of another type.
     """
     if not is_model_file(argument):
-        raise UsageError(f"invalid model {argument!r}: expected FILE.py, or FILE.py:NAME")
+        raise UsageError(f"invalid model {argument!r}: expected FILE.py, FILE.py:NAME or MODULE:NAME")
     file, _, name = (f"{argument}:SYSTEM" if argument.endswith(".py") else argument).rpartition(":")
+    file = _file_of_module(file) if is_module_name(file) else file
     variables = vars(_executed(Path(file), settings))
     system = variables.get(name)
     if not isinstance(system, System):

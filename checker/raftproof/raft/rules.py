@@ -1,24 +1,28 @@
-"""Load user-defined rules: a subclass of `Raft`, specified as "module:Class".
+"""Load user-defined rules: a subclass of `Raft`, specified as "module:Class" or "file.py:Class".
 
 A variant is identified by a mutant's name, by "module:Class" for user-defined rules, or by "mutant+module:Class" for a
 mutant applied to user-defined rules.
 """
 
 import inspect
+import re
 import sys
 import sysconfig
 from importlib import import_module
+from importlib.util import find_spec
 from inspect import getmembers, isfunction
 from itertools import accumulate
 from pathlib import Path
 from types import ModuleType
+from typing import NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.engine.semantics import describe
 from raftproof.errors import UsageError
-from raftproof.imports import allow_user_module
-from raftproof.raft.mutants import mutant_named
+from raftproof.imports import allow_user_module, is_module_name
+from raftproof.names import find_name
+from raftproof.raft.mutants import MUTANTS, mutant_named
 from raftproof.tasks import PACKAGES, digest_of, source_digest
 
 Variant = str | type[Raft] | None
@@ -50,13 +54,16 @@ def variant_name(mutant: str | None, rules: str | None) -> str | None:
         has_same_methods = all(getattr(own, rule) is method for rule, method in getmembers(Raft, isfunction))
         if has_same_methods and timers_of(own) is Timers:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
+        if "+" in rules and not rules.startswith((".", "/")):
+            rules = f"./{rules}"  # otherwise the start of the path would be read as a mutant
+    mutant = mutant and (find_name(mutant, MUTANTS) or mutant)  # `torture` has further mutants
     return "+".join(filter(None, (mutant, rules))) or None
 
 
 def split_name(name: str | None) -> tuple[str | None, str | None]:
     """Return the mutant and the own rules in a name."""
-    mutant, _, rules = (name or "").rpartition("+")
-    return (mutant or None, rules) if ":" in rules else (name, None)
+    parts = re.fullmatch(r"(?:(?P<mutant>[^+./:]+)\+)?(?P<rules>.*:.*)", name or "", re.DOTALL)
+    return (parts["mutant"], parts["rules"]) if parts else (name, None)
 
 
 def variant_options(name: str | None) -> list[str]:
@@ -95,8 +102,7 @@ def code_of(variant: Variant) -> str:
     if not rules:
         return source_digest()
     import_rules(rules)
-    module, _, _ = rules.partition(":")
-    _, digest = import_with_digest(module)
+    _, digest = import_with_digest(locate_rules(rules).module)
     return source_digest() + digest
 
 
@@ -119,12 +125,41 @@ def import_with_digest(name: str) -> tuple[ModuleType, str]:
     return module, DIGESTS[module]
 
 
+class RulesLocation(NamedTuple):
+    """Where a class is. `file` is None if the user has named a module."""
+
+    module: str
+    attribute: str
+    file: Path | None = None
+
+
+def locate_rules(name: str) -> RulesLocation:
+    """Read "module:Class" or "file.py:Class". Raises UsageError for any other form."""
+    source, _, attribute = name.rpartition(":")
+    file = Path(source)
+    if attribute.isidentifier() and file.suffix == ".py" and "." not in file.stem:
+        return RulesLocation(file.stem, attribute, file.absolute())
+    if attribute.isidentifier() and is_module_name(source):
+        return RulesLocation(source, attribute)
+    raise UsageError(f"invalid --rules {name!r}: expected FILE.py:CLASS or MODULE:CLASS, such as my_rules.py:MyRaft")
+
+
+def require_importable(file: Path, name: str) -> None:
+    """Raise UsageError unless importing a module by its name would load this file, and not some other module."""
+    if not file.is_file():
+        raise UsageError(f"cannot load --rules {name}: there is no file {file}")
+    loaded = sys.modules.get(file.stem)
+    origin = getattr(loaded, "__file__", None) if loaded else getattr(find_spec(file.stem), "origin", None)
+    if not origin or Path(origin).resolve() != file.resolve():
+        raise UsageError(f"cannot load --rules {name}: another module is called {file.stem}; rename the file")
+
+
 def import_rules(name: str) -> type[Raft]:
-    """Import a class, from an installed module or from the current directory. Raises UsageError."""
-    module, _, attribute = name.partition(":")
-    if not all(part.isidentifier() for part in (*module.split("."), attribute)) or module.endswith(".py"):
-        raise UsageError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")
-    allow_user_module(module, Path.cwd())
+    """Import a class from a file, an installed module, or a module in the current directory. Raises UsageError."""
+    module, attribute, source_file = locate_rules(name)
+    allow_user_module(module, source_file.parent if source_file else Path.cwd())
+    if source_file:
+        require_importable(source_file, name)
     try:
         loaded, _ = import_with_digest(module)
         found = getattr(loaded, attribute, None)

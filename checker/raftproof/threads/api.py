@@ -8,11 +8,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError, unknown_name
+from raftproof.errors import UsageError
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.judgement import SkippedPart
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY
+from raftproof.names import known_name
 from raftproof.tasks import require_valid_workers, tasks_on
 from raftproof.threads.generator import INGREDIENTS, Ingredient
 from raftproof.threads.monitor import violations_in
@@ -112,9 +113,7 @@ def judge_program(
     require_valid_suite(effort, runs, seed, max_seconds, workers)
     if servers is not None and not 2 <= servers <= MAX_SERVERS:
         raise UsageError(f"invalid servers {servers}: expected 2 to {MAX_SERVERS}")
-    for name in without:
-        if name not in INGREDIENTS:
-            raise unknown_name("kind of fault", name, INGREDIENTS)
+    without = [known_name("kind of fault", name, INGREDIENTS) for name in without]
     with built(Path(folder), build, progress) as program, tasks_on(workers) as tasks:
         started = time.monotonic()
         library = program.run(FaultSchedule(servers=1, seed=0, steps=())).events[0]

@@ -25,8 +25,9 @@ from raftimpl.server.backend import NodeBackend
 from raftimpl.server.process import Build
 from raftimpl.steps import Steps
 from raftimpl.store.machine import StoreMachine
-from raftproof.errors import unknown_name
+from raftproof.names import known_name
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
+from raftproof.raft.mutants.catalogue import suggest_by_topic
 from raftproof.raft.rules import split_name, variant_named
 
 
@@ -370,6 +371,5 @@ def mutant_named(name: str) -> ServerMutant:
     """Return the mutant or the own rules with that name. Raises UsageError for an unknown name."""
     if split_name(name)[1]:
         return ServerMutant(name, variant_named(name))
-    if name not in MUTANTS:
-        raise unknown_name("mutant", name, MUTANTS, "raftproof torture --mutant list prints all names")
-    return MUTANTS[name]
+    advice = suggest_by_topic(name) or "raftproof torture --mutant list prints all names"
+    return MUTANTS[known_name("mutant", name, MUTANTS, advice)]

@@ -18,7 +18,8 @@ import pytest
 import z3
 
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.cli.prove.properties import OVERLAP_THEOREMS, provable_names, resolve_name, slug_of
+from raftproof.cli.prove.names import OVERLAP_THEOREMS, provable_names, resolve_name
+from raftproof.names import slug_of
 from raftproof.prove import TheoremResult
 from raftproof.prove.code.theorems import CodeOutcome
 from raftproof.prove.queries import Query, Theorem, answer_of, ask
@@ -149,7 +150,8 @@ def test_cold_uses_no_stored_proofs(provers: FakeProvers, capsys: Capture) -> No
 
 
 @pytest.mark.parametrize(
-    "theorem", ["Two zones are never enough to survive a zone outage", "Log Matching", "Questions", "Fault tolerance"]
+    "theorem",
+    ["Two zones are never enough to survive a zone outage", "Log Matching", "Questions", "Progress despite failures"],
 )
 def test_ctrl_c_keeps_the_finished_theorems(
     theorem: str, provers: FakeProvers, tmp_path: Path, capsys: Capture

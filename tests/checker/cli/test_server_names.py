@@ -26,7 +26,7 @@ def test_the_report_repeats_the_names(command: str, first: str, last: str, capsy
     ("command", "error"),
     [
         ("check --cut s0-s3", "invalid server s3 in --cut: expected s0 to s2"),
-        (f"{ADAPTER} --cut 0-1", "invalid server 0 in --cut: expected 1 to 3"),
+        (f"{ADAPTER} --cut 0-1", "expected 1 to 3; an adapter's servers are numbered from 1"),
         (f"{ADAPTER} --cut 2-2", "invalid --cut 2-2: expected two different servers"),
         (f"{ADAPTER} --candidates 1:s1 --changes 1 --spares 1", "invalid server s1 in --candidates: expected 1 to 4"),
     ],

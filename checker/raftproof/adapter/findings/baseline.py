@@ -14,6 +14,7 @@ from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
 from raftproof.findings.symptoms import DeviationKind, MessageTerm
+from raftproof.names import find_name
 from raftproof.oracle.steps import Role
 from raftproof.oracle.trace.guards import GUARDS, allowed_guards
 
@@ -65,7 +66,7 @@ def is_accepted(kind: DeviationKind, baseline: Iterable[BaselineEntry]) -> bool:
 
 def entries_for(allow: Collection[str]) -> list[BaselineEntry]:
     """Return entries that accept whole guards and duties. Raises UsageError for an unknown name."""
-    names = {allow} if isinstance(allow, str) else set(allow)
+    names = {find_name(name, DUTIES) or name for name in ([allow] if isinstance(allow, str) else allow)}
     guards = allowed_guards(sorted(names - DUTIES.keys()), other_names=DUTIES)
     return [BaselineEntry(name) for name in sorted(guards | (names & DUTIES.keys()))]
 

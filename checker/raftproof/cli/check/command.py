@@ -34,6 +34,7 @@ from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
+from raftproof.names import known_name
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.check.route import LevelResult, RaftCheck, Resources, new_check, plan_levels, run_levels
 from raftproof.raft.labels import RaftLabels
@@ -191,7 +192,7 @@ def check(
     options = CheckOptions(
         variant=variant,
         only=only or (),
-        mode=o.one_of("mode", mode, MODES) if mode else None,
+        mode=known_name("mode", mode, MODES) if mode else None,
         symmetry=symmetry,
         limits=SearchLimits(max_states, max_depth, max_seconds, o.parse_memory(max_memory)),
         workers=workers,

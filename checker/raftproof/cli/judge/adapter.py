@@ -40,7 +40,7 @@ COMMAND = typer.Argument(
     help="The command that starts the adapter; see `raftproof new adapter` and `raftproof docs guides/adapter`.",
 )
 RULES = SUITE.option(
-    "MODULE:CLASS", "Test your Python subclass of Raft, such as my_rules:MyRaft, instead of an adapter."
+    "FILE:CLASS", "Test your Python subclass of Raft, such as my_rules.py:MyRaft, instead of an adapter."
 )
 EFFORT = SUITE.option(
     "FACTOR",
@@ -243,7 +243,7 @@ def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> b
 def adapter_command(command: str | None, rules: str | None) -> str:
     """Return the command of the adapter, or that of the reference adapter with --rules."""
     if (command is None) == (rules is None):
-        raise UsageError("expected either the COMMAND that starts an adapter, or --rules MODULE:CLASS")
+        raise UsageError("expected either the COMMAND that starts an adapter, or --rules FILE.py:CLASS")
     if command is not None:
         return command
     return shlex.join(interpreter_command("-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))))

@@ -11,6 +11,7 @@ from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
 from raftproof.files import require_writable
 from raftproof.judgement import JudgeInterrupt
+from raftproof.names import known_name
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.formats import FORMATS
 
@@ -62,7 +63,7 @@ def trace(
       raftproof judge trace huge.ndjson.gz
     """
     require_writable(json)
-    trace_format = o.one_of("format", format, FORMATS) if format is not None else None
+    trace_format = known_name("format", format, FORMATS) if format is not None else None
     chosen_network = parse_network(network) if network else None
     try:
         with counter_on_stderr("judge trace", "events") as progress:

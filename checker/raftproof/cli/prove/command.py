@@ -11,11 +11,12 @@ import typer
 
 from raftimpl.core.raft import Raft
 from raftproof.cli import options as o
-from raftproof.cli.exits import exit_code
+from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.cli.prove.properties import SUBJECTS, PropertyReporter, plan_property, provable_names, resolve_name
+from raftproof.cli.prove.names import SUBJECTS, name_list, provable_names, resolve_name
+from raftproof.cli.prove.properties import PropertyReporter, plan_property
 from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import (
     CustomQuorumStage,
@@ -50,6 +51,7 @@ THEOREMS = typer.Argument(
     metavar="[THEOREMS]",
     help="What to prove: all, quorum, raft, code, liveness, or one property such as election-safety. [default: all]",
 )
+LIST = o.OUTPUT.flag("List the names that can be proved, without proving anything.", "--list")
 SEED = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
 COMPARE = CODE.flag(
     "Test the prover itself: for each path through the Raft code, run a sample input on CPython, and compare the "
@@ -120,6 +122,7 @@ def prove(
     workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     smtlib: Annotated[Path | None, SMTLIB] = None,
+    list_only: Annotated[bool, LIST] = False,
     json: o.JsonOption = None,
     verbose: o.VerboseOption = False,
 ) -> int:
@@ -141,9 +144,10 @@ def prove(
     up and fully connected. The proof assumes partial synchrony and randomized timeouts. If your --rules subclass
     defines its own timers, the result is inconclusive.
 
-    `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
-    pass --rules or --mutant (a known bug), the command also tries to prove the theorem for the modified code. To do so,
-    it checks every step of that code against the specification or the liveness lemmas.
+    `prove PROPERTY` proves a single theorem, such as election-safety, quorum-overlap or fault-tolerance, and lists the
+    lemmas that it depends on. Each of those lemmas can be named too. If you pass --rules or --mutant (a known bug), the
+    command also tries to prove the theorem for the modified code. To do so, it checks every step of that code against
+    the specification or the liveness lemmas.
 
     Exit codes:
       0  proved
@@ -155,12 +159,16 @@ def prove(
     Examples:
       raftproof prove election-safety
       raftproof prove
+      raftproof prove --list
       raftproof prove code --rules my_rules:MyRaft
       raftproof prove code --mutant half-rounded-up
       raftproof prove code --commit-rule "(n+1)//2" --fixed-members
       raftproof prove liveness --mutant learner-never-campaigns
       raftproof prove raft --smtlib queries
     """
+    if list_only:
+        typer.echo(name_list(verbose))
+        return SUCCESS
     subject = resolve_name(subject)
     refuse_ignored(subject, mutant, rules, seed, compare, certificate, write_certificate)
     o.require_range("--seed", seed, 0, MAX_SEED)

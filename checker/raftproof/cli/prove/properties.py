@@ -1,58 +1,52 @@
 """`raftproof prove PROPERTY`: the statement of one property, the lemmas that it rests on, and the verdict."""
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from raftproof.cli.prove.names import (
+    FAULT_TOLERANCE,
+    OVERLAP_THEOREMS,
+    QUORUM_OVERLAP,
+    QUORUM_PROPERTIES,
+    lemmas_about_runs,
+    liveness_lemmas,
+    provable_names,
+)
 from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
-from raftproof.errors import UsageError, unknown_name
+from raftproof.names import slug_of
 from raftproof.prove.code import theorems as code
 from raftproof.prove.code.theorems import theorem_phrase
 from raftproof.prove.export.notation import formula_text
 from raftproof.prove.liveness import theorems as liveness
-from raftproof.prove.liveness.logic import Lemma, RunFact
+from raftproof.prove.liveness.logic import RunFact
 from raftproof.prove.quorum import theorems as quorum
 from raftproof.prove.results import describe_missing_proofs
-from raftproof.prove.safety.dependencies import PropositionId, dependencies_of, propositions_of, restrict
+from raftproof.prove.safety.dependencies import dependencies_of, propositions_of, restrict
 from raftproof.prove.safety.portfolio import Certificate, load_certificate
 from raftproof.raft.suite import SUITE
 from raftproof.report.proofs.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
 from raftproof.report.proofs.document import SYMBOLS
 from raftproof.report.proofs.theorems import INDENT
 from raftproof.verdict import Conclusion, Verdict
-from raftproof.wording import counted
+from raftproof.wording import counted, sentence
 from raftproof.wrapping import SCREEN_LINES, wrapped
 from raftspec.proof import RAFT
-from raftspec.properties import CATALOGUE, REFINES_THE_SPECIFICATION
-
-SUBJECTS = ("all", "quorum", "raft", "code", "liveness")
-
-OVERLAP_THEOREMS = (
-    quorum.TWO_QUORUMS_SHARE_A_SERVER,
-    "Adding or removing one server is safe",
-    "Joint quorums overlap with old, new and joint quorums",
-)
-"""The theorems that justify the axioms of the specification."""
-
-RELATED_PROOFS = {
-    "safety": "raft",
-    "linearizability": "linearizable-reads",
-    "no-panic": "code",
-    "persist-first": "code",
-    "disk-holds-durable-state": "code",
-    "applies-committed-entries-in-order": "code",
-    "liveness-under-synchrony": "liveness",
-    "availability": "liveness",
-}
-"""Names that users may try, and the proof that contains a theorem about the same subject."""
 
 FIRST_ARGUMENT_THEOREM = "Invariants"
 """From this one on, the liveness theorems follow from the step lemmas, without reading the code."""
 
 FRAME_LINES = 9
 """The lines that a screen needs besides the statement, the lemmas and the scope, such as the verdict and the prompt."""
+
+INTERMEDIATE_STEP = "An intermediate step."
+
+BEYOND_QUORUM_SIZES = (
+    "To survive means that the remaining servers are a quorum. To prove that they also elect a leader and answer "
+    "requests, run raftproof prove progress-despite-failures, which takes longer. To watch the implementation run "
+    "with failed servers, use the command raftproof fault-tolerance."
+)
 
 MakeRulesStage = Callable[[Subject, list[str]], RulesStage]
 
@@ -77,53 +71,13 @@ class NamedProperty:
     formula: str | None = None
 
 
-def slug_of(name: str) -> str:
-    """Return a name as it is typed on the command line, such as "election-safety"."""
-    return "-".join(re.findall("[a-z0-9+]+", name.lower().replace("'", "")))
-
-
-def provable_names() -> dict[str, Subject]:
-    """Return the name of everything that can be proved on its own, with the subject that it belongs to."""
-    names: dict[str, Subject] = {theorem.name: "quorum" for theorem in quorum.THEOREMS}
-    names |= {proposition.name: "raft" for proposition in propositions_of(RAFT) if not proposition.action}
-    for name in ("Candidate", *liveness.CONCLUSIONS):
-        names[name] = "liveness"
-    return names
-
-
-def resolve_name(given: str) -> str:
-    """Return one of SUBJECTS, or the exact name of a provable property. Raises UsageError."""
-    known = {slug_of(name): name for name in (*SUBJECTS, *provable_names())}
-    known[slug_of(REFINES_THE_SPECIFICATION.name)] = "code"
-    unproved = {slug_of(name): name for name in CATALOGUE if slug_of(name) not in known}
-    slug = slug_of(given)
-    for known_slug, name in known.items():
-        if known_slug.replace("-", "") == slug.replace("-", ""):
-            return name
-    if slug in RELATED_PROOFS:
-        name = unproved.get(slug, repr(given))
-        raise UsageError(f"{name} has no proof of its own: the closest one is raftproof prove {RELATED_PROOFS[slug]}")
-    if slug in unproved:
-        name = unproved[slug]
-        if any(name in exploration.properties for exploration in SUITE):
-            raise UsageError(f"{name} has no proof of its own: model-check it with raftproof check --property {slug}")
-        raise UsageError(f"{name} has no proof of its own: raftproof judge checks it in other implementations")
-    advice = f"expected one of {', '.join(SUBJECTS)}, or a property such as election-safety"
-    raise unknown_name("proof", given, [*known, *unproved], advice)
-
-
 def plan_property(name: str, cold: bool, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
     """Plan the proof of a property. If `has_rules`, the proof also has to read the source of the user's rules."""
     subject = provable_names()[name]
     if subject == "quorum":
-        (theorem,) = (theorem for theorem in quorum.THEOREMS if theorem.name == name)
-        return NamedProperty(name, subject, theorem.meaning, [QuorumStage([theorem])])
+        return plan_quorum_property(name)
     if subject == "liveness":
-        names = list(liveness.THEOREMS)
-        first = 0 if has_rules else names.index(FIRST_ARGUMENT_THEOREM)
-        # Each theorem proves only the lemmas that no earlier theorem needs, so all earlier theorems have to run.
-        stage = rules_stage("liveness", names[first : names.index(name) + 1])
-        return NamedProperty(name, subject, liveness.THEOREMS[name].meaning, [stage], liveness_lemmas(name))
+        return plan_liveness_property(name, has_rules, rules_stage)
     planned = plan_safety_property(name, load_certificate(), cold)
     if has_rules:
         planned.stages.append(rules_stage("code", list(code.THEOREMS)))
@@ -132,22 +86,43 @@ def plan_property(name: str, cold: bool, has_rules: bool, rules_stage: MakeRules
 
 def plan_safety_property(name: str, certificate: Certificate, cold: bool) -> NamedProperty:
     propositions = propositions_of(RAFT)
-    needed = dependencies_of(name, RAFT, certificate)
-    specification = restrict(RAFT, [PropositionId(name), *needed])
+    (wanted,) = (proposition for proposition in propositions if proposition.name == name)
+    needed = dependencies_of(wanted, RAFT, certificate)
+    specification = restrict(RAFT, [wanted, *needed])
     stages: list[ProofStage] = [SpecificationStage(specification, {} if cold else certificate)]
     if specification.axioms:
         stages.insert(0, QuorumStage([theorem for theorem in quorum.THEOREMS if theorem.name in OVERLAP_THEOREMS]))
     lemmas = [SupportingLemma(lemma.name, propositions[lemma].meaning, lemma.action) for lemma in needed]
-    proposition = propositions[PropositionId(name)]
-    return NamedProperty(name, "raft", proposition.meaning, stages, lemmas, formula_text(proposition.formula))
+    proposition = propositions[wanted]
+    statement = proposition.meaning or INTERMEDIATE_STEP
+    if wanted.action:
+        statement += f" This lemma is about the states in which {wanted.action} is enabled."
+    return NamedProperty(name, "raft", statement, stages, lemmas, formula_text(proposition.formula))
 
 
-def liveness_lemmas(name: str) -> list[SupportingLemma]:
-    """Return the lemmas about runs that a liveness theorem uses, directly or indirectly, the closest ones first."""
-    facts: list[RunFact] = list(liveness.CONCLUSIONS[name][1]) if name in liveness.CONCLUSIONS else []
-    for fact in facts:  # grows meanwhile
-        facts += [premise for premise in dict.fromkeys(fact.premises) if premise not in facts]
-    return [SupportingLemma(fact.name.replace("_", " "), fact.meaning) for fact in facts if isinstance(fact, Lemma)]
+def plan_quorum_property(name: str) -> NamedProperty:
+    theorems = {theorem.name: theorem for theorem in quorum.THEOREMS}
+    if name not in QUORUM_PROPERTIES:
+        return NamedProperty(name, "quorum", theorems[name].meaning, [QuorumStage([theorems[name]])])
+    statement, part_names = QUORUM_PROPERTIES[name]
+    parts = [theorems[part_name] for part_name in part_names]
+    lemmas = [SupportingLemma(part.name, part.meaning) for part in parts]
+    return NamedProperty(name, "quorum", sentence(statement), [QuorumStage(parts)], lemmas)
+
+
+def plan_liveness_property(name: str, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
+    if name in liveness.THEOREMS:
+        theorem, statement = name, liveness.THEOREMS[name].meaning
+        premises: list[RunFact] = list(liveness.CONCLUSIONS[name][1]) if name in liveness.CONCLUSIONS else []
+    else:
+        theorem, lemma = liveness_lemmas()[name]
+        statement, premises = lemma.meaning, list(lemma.premises)
+    names = list(liveness.THEOREMS)
+    last = names.index(theorem)
+    # Each theorem proves only the lemmas that no earlier theorem needs, so all earlier theorems have to run.
+    first = 0 if has_rules else min(last, names.index(FIRST_ARGUMENT_THEOREM))
+    lemmas = [SupportingLemma(title, used.meaning) for title, used in lemmas_about_runs(premises).items()]
+    return NamedProperty(name, "liveness", statement, [rules_stage("liveness", names[first : last + 1])], lemmas)
 
 
 class PropertyReporter(Reporter):
@@ -204,18 +179,16 @@ class PropertyReporter(Reporter):
         shown = 0
         for lemma in lemmas:
             name = f"{lemma.name} (a lemma for {lemma.action})" if lemma.action else lemma.name
-            lemma_lines = wrapped(
-                f"{name}: {lemma.meaning or 'An intermediate step.'}", f"{SYMBOLS['proved']} ", INDENT
-            )
+            lemma_lines = wrapped(f"{name}: {lemma.meaning or INTERMEDIATE_STEP}", f"{SYMBOLS['proved']} ", INDENT)
             if not self.verbose and len(lines) + len(lemma_lines) > room:
                 break
             lines += lemma_lines
             shown += 1
         if shown < len(lemmas):
             lines.append(f"✓ ... and {len(lemmas) - shown} more, which --verbose lists")
-        if "quorum" in self.subjects:
-            overlap = "any two quorums share a server, even during a single-server change or joint consensus."
-            lines += wrapped(f"Quorum overlap: {overlap}", "✓ ", INDENT)
+        if self._property.subject == "raft" and "quorum" in self.subjects:
+            overlap, _ = QUORUM_PROPERTIES[QUORUM_OVERLAP]
+            lines += wrapped(f"{QUORUM_OVERLAP}: {overlap}.", "✓ ", INDENT)
         count = counted(len(lemmas), "lemma")
         return [*wrapped(f"The proof rests on {count}, which Z3 has just proved (most relevant first):"), *lines]
 
@@ -227,7 +200,8 @@ class PropertyReporter(Reporter):
             )
         if self._property.subject == "liveness" and not self.verbose:
             return wrapped(f"Assumed: {self.premise}; {DISKS}; {LIVENESS_SUMMARY}. Add --verbose for all assumptions.")
-        return scope_lines(self.premise, self.subjects, self.verbose)
+        related = wrapped(BEYOND_QUORUM_SIZES) if self._property.name == FAULT_TOLERANCE else []
+        return [*scope_lines(self.premise, self.subjects, self.verbose), *related]
 
     def check_options(self) -> list[str]:
         name = self._property.name
@@ -256,6 +230,9 @@ class PropertyReporter(Reporter):
             return f" holds in the specification for every cluster size{follows}"
         if self._property.subject == "liveness":
             return f" holds for {self.rules}"
+        if self._property.name in QUORUM_PROPERTIES:
+            statement, _ = QUORUM_PROPERTIES[self._property.name]
+            return f" ({statement})"
         return ""
 
     def document(self) -> dict[str, Any]:

@@ -39,7 +39,7 @@ MAIN_THEOREMS = {
         "Writes",
         "Reads",
         "Transfers",
-        "Fault tolerance",
+        "Progress despite failures",
     ],
 }
 """The theorems that a run of one subject names. The other theorems are steps of the proof."""

@@ -6,6 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
+import typer
+
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
@@ -43,6 +45,7 @@ SERVERS = o.OptionGroup("One deployment")
 FAILURES = o.OptionGroup("Failures")
 CHANGE = o.OptionGroup("A change of the deployment")
 
+COUNT = typer.Argument(metavar="[SERVERS]", help="Short for --servers: `prove quorum 5` is about five servers.")
 RULE = RULES.option("RULE", "The quorum rule for both elections and commits. [default: a majority]")
 ELECTION_RULE = RULES.option("RULE", "The quorum rule for elections.")
 COMMIT_RULE = RULES.option("RULE", "The quorum rule for commits.")
@@ -81,9 +84,8 @@ DOWN = FAILURES.option(
 )
 SURVIVE = FAILURES.option(
     "LOSS",
-    "A failure the cluster must survive (repeatable). For example, `2` means that any two servers fail, `zone` that "
-    "any one zone fails, and `zone+server` that a zone and one more server fail. `rack` and `region` work like "
-    "`zone`.",
+    "A failure to survive (repeatable): `2` for any two servers, `zone` for any one zone, or `zone+server` for a zone "
+    "and one more server. `rack` and `region` work like `zone`.",
 )
 SERVER_FAILURE = FAILURES.option(
     "P",
@@ -137,6 +139,7 @@ OPTIONS_OF = {
 
 
 def prove_quorum(
+    count: Annotated[str | None, COUNT] = None,
     rule: Annotated[str | None, RULE] = None,
     election_rule: Annotated[str | None, ELECTION_RULE] = None,
     commit_rule: Annotated[str | None, COMMIT_RULE] = None,
@@ -225,6 +228,10 @@ def prove_quorum(
     given = {name: value for name, value in locals().items() if value is not None and value is not False}
     for output_option in ("json", "smtlib", "verbose"):
         given.pop(output_option, None)
+    if "count" in given:
+        if servers or zones:
+            raise UsageError(f"unexpected argument {count!r}: --servers or --zones already describes the servers")
+        given["servers"] = [given.pop("count")]
     kinds = ("rule", "election_rule", "commit_rule", "read_rule", "write_rule")
     rules = {name: given.pop(name) for name in kinds if name in given}
     rules |= {

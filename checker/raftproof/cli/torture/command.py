@@ -28,7 +28,7 @@ CLUSTER = o.OptionGroup("The cluster")
 RUNS = o.OptionGroup("Runs")
 
 SIMULATED = CLUSTER.flag("Simulate time, disks and the network, which makes runs fast and reproducible.", "--simulated")
-RULES = CLUSTER.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
+RULES = CLUSTER.option("FILE:CLASS", "Use your subclass of Raft, such as my_rules.py:MyRaft or my_rules:MyRaft.")
 MUTANT = CLUSTER.option("NAME", "Run servers that have this known bug. `--mutant list` prints the names of the bugs.")
 CUT = CLUSTER.option(
     "LINKS",

@@ -6,10 +6,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from raftproof.arguments import checks_arguments
-from raftproof.errors import FormatError, UsageError, unknown_name
+from raftproof.errors import FormatError, UsageError
 from raftproof.judgement import JudgeInterrupt, Judgement, allowed_doubts, open_doubts
 from raftproof.lines import Lines, Record, RecordLines, open_lines
 from raftproof.model import Network
+from raftproof.names import find_name, known_name
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
 from raftproof.oracle.trace.formats import FORMATS, FormatName, detect_format
@@ -82,10 +83,10 @@ def judge_trace(
         >>> judgement.verdict, judgement.violation.rule
         ('reject', 'Terms Never Go Back')
     """
-    if format is not None and format not in FORMATS:
-        raise unknown_name("format", format, FORMATS)
+    format = None if format is None else known_name("format", format, FORMATS)
     network = network_named(network)
     allow = [allow] if isinstance(allow, str) else allow
+    allow = [find_name(name, GUESS_NAMES) or name for name in allow]
     allowed_guards([name for name in allow if name not in GUESS_NAMES])  # report a typo before opening the file
     started = time.monotonic()
     violation = None

@@ -12,7 +12,7 @@ A guard is needed unless there is evidence that it is not. The evidence is one o
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from raftproof.errors import unknown_name
+from raftproof.names import known_name
 from raftproof.oracle.actions import ACTIONS, StepViolation
 from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties
@@ -182,17 +182,9 @@ def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) ->
     allowed: set[str] = set()
     if isinstance(names, str):
         names = [names]
-    for name in names:
-        if name in GUARDS:
-            allowed.add(name)
-        elif name in ACTIONS or name in HARMLESS:
-            allowed.update(HARMLESS.get(name, ()))
-        else:
-            advice = "`raftproof docs reference/guards` lists the names for --allow"
-            raise unknown_name(
-                "guard, action or duty" if other_names else "guard or action",
-                name,
-                [*GUARDS, *ACTIONS, *other_names],
-                advice,
-            )
+    kind = "guard, action or duty" if other_names else "guard or action"
+    advice = "`raftproof docs reference/guards` lists the names for --allow"
+    for given in names:
+        name = known_name(kind, given, [*GUARDS, *ACTIONS, *HARMLESS, *other_names], advice)
+        allowed.update([name] if name in GUARDS else HARMLESS.get(name, ()))
     return frozenset(allowed)

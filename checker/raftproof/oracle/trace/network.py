@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
-from raftproof.errors import unknown_name
 from raftproof.model import Network
+from raftproof.names import known_name
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
 
@@ -148,7 +148,6 @@ NETWORKS: dict[Network, type[DuplicatingNetwork]] = {
 
 def network_named(name: Network | str | None) -> Network | None:
     """Return the network called `name`, or None if `name` is None. Raises UsageError for an unknown name."""
-    try:
-        return None if name is None else Network(name)
-    except ValueError:
-        raise unknown_name("network", str(name), [network.value for network in Network]) from None
+    if name is None or isinstance(name, Network):
+        return name
+    return Network(known_name("network", name, [network.value for network in Network]))

@@ -89,7 +89,7 @@ CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
         "takes three message delays.",
         (commits.members_get_the_whole_log, votes.transfers_succeed, votes.only_targets_take_over),
     ),
-    "Fault tolerance": (
+    "Progress despite failures": (
         "With fixed members, 2k+1 servers stay available after any k failures, and 2k servers after any k-1. After "
         "one more failure, no new write commits.",
         (tolerance.failures_are_tolerated, tolerance.one_more_failure_stops_commits),

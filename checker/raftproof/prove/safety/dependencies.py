@@ -62,10 +62,12 @@ def direct_dependencies(
     return used
 
 
-def dependencies_of(name: str, specification: Specification, certificate: Certificate) -> list[PropositionId]:
-    """Return all propositions that the named one rests on, directly or indirectly, with the closest ones first."""
+def dependencies_of(
+    wanted: PropositionId, specification: Specification, certificate: Certificate
+) -> list[PropositionId]:
+    """Return all propositions that the wanted one rests on, directly or indirectly, with the closest ones first."""
     used = direct_dependencies(specification, certificate)
-    found = [PropositionId(name)]
+    found = [wanted]
     for proposition in found:  # grows meanwhile
         found += [dependency for dependency in dict.fromkeys(used[proposition]) if dependency not in found]
     return found[1:]

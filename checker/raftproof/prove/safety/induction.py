@@ -36,6 +36,7 @@ from raftspec.proof import RAFT
 ProgressCallback = Callable[[int, int, str], None]
 """Called with the number of finished obligations, the total number, and the key of the next obligation."""
 
+HOLDS_INITIALLY = "The invariant holds initially"
 NOT_VACUOUS = "Every action happens"
 """The name of the last theorem, which is an execution rather than a set of obligations."""
 
@@ -55,6 +56,11 @@ class SafetyTheorem:
     is_induction: bool = False
 
 
+def preservation_name(action: str) -> str:
+    """Return the name of the theorem about an action."""
+    return f"{action} preserves the invariant"
+
+
 def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
     """Return the theorems of a specification, in the order of the argument."""
     every = tuple(obligations(specification))
@@ -64,12 +70,12 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
         return SafetyTheorem(name, meaning, source, steps, is_induction=True)
 
     at_first = "Every conjunct of the invariant holds when the servers start for the first time."
-    found = [inductive("The invariant holds initially", at_first, "section 5")]
+    found = [inductive(HOLDS_INITIALLY, at_first, "section 5")]
     for derivation in specification.derived:
         derived = derivation.proposition
         found.append(inductive(derived.name, derived.meaning, derived.source, part=derived.name))
     for action in specification.actions:
-        name = f"{action.name} preserves the invariant"
+        name = preservation_name(action.name)
         found.append(inductive(name, action.meaning, action.source, part=action.name))
     for proposition in (*specification.safety, *specification.steps):
         own = tuple(each for each in every if each.proposition is proposition)

@@ -5,8 +5,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from raftimpl.core.raft import Raft
-from raftproof.errors import unknown_name
+from raftproof.names import known_name, spelling_key
 from raftproof.raft.bounds import Bounds
+from raftproof.wording import listed_briefly
 from raftspec.properties import RaftProperty
 
 
@@ -50,6 +51,9 @@ OUTPUTS = "the specification does not model timers, message sizes or the state m
 DERIVED = "the bounds end before the server acts on its stale configuration"
 ONLY_LIVENESS = "the specification describes only safety, not liveness"
 
+MIN_TOPIC_LENGTH = 4
+"""Shorter words occur in unrelated descriptions by chance."""
+
 MUTANTS: dict[str, Mutant] = {}
 
 
@@ -69,9 +73,21 @@ def mutant_named(name: str) -> Mutant:
         >>> mutant_named("forget-log").description
         'The log is kept in memory only.'
     """
-    if name not in MUTANTS:
-        raise unknown_name("mutant", name, MUTANTS, "raftproof mutants --list prints all names")
-    return MUTANTS[name]
+    if name in MUTANTS:
+        return MUTANTS[name]
+    advice = suggest_by_topic(name) or "raftproof mutants --list prints all names"
+    return MUTANTS[known_name("mutant", name, MUTANTS, advice)]
+
+
+def suggest_by_topic(words: str) -> str:
+    """Return a suggestion of the mutants whose name or description contains some words; "" if there is none.
+
+    >>> suggest_by_topic("figure8")
+    "did you mean 'commit-old-terms'?"
+    """
+    key = spelling_key(str(words))
+    found = [repr(name) for name, known in MUTANTS.items() if key in spelling_key(f"{name} {known.description}")]
+    return f"did you mean {listed_briefly(found, 'or')}?" if found and len(key) >= MIN_TOPIC_LENGTH else ""
 
 
 def mutant(

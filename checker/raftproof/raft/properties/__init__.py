@@ -10,9 +10,9 @@ The properties that are checked only on request are in `raftproof.raft.liveness`
 """
 
 from raftimpl.core.raft import Raft
-from raftproof.errors import unknown_name
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property
+from raftproof.names import known_name
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.liveness.recovery import RecoveryMonitor
 from raftproof.raft.liveness.synchrony import liveness_property
@@ -77,9 +77,7 @@ def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ..
 def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return a safety property, or one that is checked only on request. Raises UsageError."""
     known = {checked.name: checked for checked in (*safety(bounds, variant), *on_request(bounds, variant))}
-    if name not in known:
-        raise unknown_name("property", name, known)
-    return known[name]
+    return known[known_name("property", name, known)]
 
 
 SAFETY = safety(DEFAULT, Raft)

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Sequence
 
-from raftproof.errors import UsageError, unknown_name
-from raftproof.raft.selection import property_name
+from raftproof.errors import UsageError
+from raftproof.names import known_name
 from raftproof.raft.suite.explorations import SAMPLED, SUITE, Exploration
 
 
@@ -12,7 +12,7 @@ def suite_property_names(names: Sequence[str]) -> list[str]:
     required = dict.fromkeys(name for exploration in SUITE for name in exploration.properties)
     must_reach = [name for exploration in SUITE for name in exploration.must_reach]
     advice = "expected one of " + ", ".join(required)
-    return [property_name(name, [*required, *must_reach], advice) for name in names]
+    return [known_name("property", name, [*required, *must_reach], advice) for name in names]
 
 
 def select_explorations(
@@ -25,9 +25,7 @@ def select_explorations(
     """
     available = [*SUITE, *SAMPLED] if has_changed_rules or names else SUITE
     known = [each.name for each in available]
-    for name in names:
-        if name not in known:
-            raise unknown_name("exploration", name, known, "raftproof check --list prints all names")
+    names = [known_name("exploration", name, known, "raftproof check --list prints all names") for name in names]
     named = [each for each in available if each.name in names or not names]
     chosen = [each for each in named if not properties or {*each.properties, *each.must_reach} & {*properties}]
     checked = {name for exploration in chosen for name in (*exploration.properties, *exploration.must_reach)}

@@ -92,7 +92,7 @@ def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
 @pytest.mark.parametrize(
     ("variant", "theorem", "verdict", "words"),
     [
-        (safe.FlexibleQuorums, "Fault tolerance", "inconclusive", "flexible quorums"),
+        (safe.FlexibleQuorums, "Progress despite failures", "inconclusive", "flexible quorums"),
         thorough(safe.HasAnUnusedField, "Step lemmas for ElectionTimeout", "proved", ""),
         thorough(safe.VotesByPriority, "Step lemmas for ElectionTimeout", "proved", ""),
         thorough(safe.WaitsItsTurn, "Step lemmas for ElectionTimeout", "inconclusive", "PatientState.has_waited"),

@@ -38,7 +38,7 @@ def is_proved(lemma: Lemma) -> bool:
     return not [goal for _ in path.explore(lemma.prove) for goal in path.goals]
 
 
-@pytest.mark.parametrize("name", ["Restrictions", "Numbers", "Learners", "Fault tolerance"])
+@pytest.mark.parametrize("name", ["Restrictions", "Numbers", "Learners", "Progress despite failures"])
 def test_a_part_of_the_argument(name: str) -> None:
     outcome = prove_theorem(Raft, CodeOptions(), name).outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")

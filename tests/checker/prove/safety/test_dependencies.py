@@ -13,11 +13,11 @@ CERTIFICATE = load_certificate()
 
 
 def restricted_to(name: str) -> Specification:
-    return restrict(RAFT, [PropositionId(name), *dependencies_of(name, RAFT, CERTIFICATE)])
+    return restrict(RAFT, [PropositionId(name), *dependencies_of(PropositionId(name), RAFT, CERTIFICATE)])
 
 
 def test_the_closest_lemmas_come_first_and_unrelated_ones_are_left_out() -> None:
-    found = dependencies_of("Election Safety", RAFT, CERTIFICATE)
+    found = dependencies_of(PropositionId("Election Safety"), RAFT, CERTIFICATE)
     assert found[:2] == [PropositionId("Leaders Were Elected"), PropositionId("fresh term", "BecomeLeader")]
     assert PropositionId("One Vote per Term") in found
     assert not any("Read" in lemma.name for lemma in found)
@@ -39,7 +39,7 @@ def test_a_lemma_about_votes_needs_no_quorum_overlap() -> None:
 
 
 def test_without_a_stored_proof_every_invariant_counts() -> None:
-    found = dependencies_of("Terms Never Go Back", RAFT, {})
+    found = dependencies_of(PropositionId("Terms Never Go Back"), RAFT, {})
     assert {PropositionId(invariant.name) for invariant in RAFT.invariants} <= set(found)
 
 

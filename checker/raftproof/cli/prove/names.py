@@ -1,0 +1,132 @@
+"""The names that `raftproof prove` accepts: every subject, theorem and lemma that a proof prints."""
+
+from functools import cache
+
+from raftproof.cli.prove.report import MAIN_THEOREMS
+from raftproof.cli.prove.stages import Subject
+from raftproof.errors import UsageError, unknown_name
+from raftproof.names import find_name, slug_of
+from raftproof.prove.code import theorems as code
+from raftproof.prove.liveness import theorems as liveness
+from raftproof.prove.liveness.logic import Lemma, RunFact
+from raftproof.prove.quorum import theorems as quorum
+from raftproof.prove.safety import induction
+from raftproof.prove.safety.dependencies import propositions_of
+from raftproof.raft.suite import SUITE
+from raftproof.report.proofs.theorems import INDENT
+from raftproof.wording import counted
+from raftproof.wrapping import wrapped, wrapped_list
+from raftspec.proof import RAFT
+from raftspec.properties import CATALOGUE, REFINES_THE_SPECIFICATION
+
+SUBJECTS = ("all", "quorum", "raft", "code", "liveness")
+
+QUORUM_OVERLAP = "Quorum overlap"
+FAULT_TOLERANCE = "Fault tolerance"
+
+OVERLAP_THEOREMS = (
+    quorum.TWO_QUORUMS_SHARE_A_SERVER,
+    "Adding or removing one server is safe",
+    "Joint quorums overlap with old, new and joint quorums",
+)
+"""The theorems that justify the axioms of the specification."""
+
+QUORUM_PROPERTIES = {
+    QUORUM_OVERLAP: (
+        "any two quorums share a server, even during a single-server change or joint consensus",
+        OVERLAP_THEOREMS,
+    ),
+    FAULT_TOLERANCE: (
+        "2k+1 servers survive k failures, and 2k servers survive k-1 failures",
+        ("2k+1 servers survive k failures", "2k servers survive k-1 failures"),
+    ),
+}
+"""The statement of each property that consists of several theorems about quorums, and the names of those theorems."""
+
+SYNONYMS = {
+    "Quorum intersection": QUORUM_OVERLAP,
+    "Quorums": "quorum",
+    "Specification": "raft",
+    REFINES_THE_SPECIFICATION.name: "code",
+}
+
+RELATED_PROOFS = {
+    "safety": "raft",
+    "linearizability": "linearizable-reads",
+    "no-panic": "code",
+    "persist-first": "code",
+    "disk-holds-durable-state": "code",
+    "applies-committed-entries-in-order": "code",
+    "liveness-under-synchrony": "liveness",
+    "availability": "liveness",
+}
+"""Names that users may try, and the proof that contains a theorem about the same subject."""
+
+
+def lemmas_about_runs(facts: list[RunFact]) -> dict[str, Lemma]:
+    """Return the lemmas among some facts and their direct or indirect premises, by name, the closest ones first."""
+    for fact in facts:  # grows meanwhile
+        facts += [premise for premise in dict.fromkeys(fact.premises) if premise not in facts]
+    return {fact.name.replace("_", " "): fact for fact in facts if isinstance(fact, Lemma)}
+
+
+@cache
+def liveness_lemmas() -> dict[str, tuple[str, Lemma]]:
+    """Return each lemma about runs by its name, with the theorem that proves it, which is the first that needs it."""
+    found: dict[str, tuple[str, Lemma]] = {}
+    for theorem, (_, conclusions) in liveness.CONCLUSIONS.items():
+        for name, lemma in lemmas_about_runs(list(conclusions)).items():
+            found.setdefault(name, (theorem, lemma))
+    return found
+
+
+def provable_names() -> dict[str, Subject]:
+    """Return the name of everything that can be proved on its own, with the subject that it belongs to."""
+    names: dict[str, Subject] = dict.fromkeys(QUORUM_PROPERTIES, "quorum")
+    names |= {theorem.name: "quorum" for theorem in quorum.THEOREMS}
+    names |= {proposition.name: "raft" for proposition in propositions_of(RAFT)}
+    names |= dict.fromkeys((*liveness.THEOREMS, *liveness_lemmas()), "liveness")
+    return names
+
+
+def resolve_name(given: str) -> str:
+    """Return one of SUBJECTS, or the exact name of a provable property. Raises UsageError."""
+    known = {name: name for name in (*SUBJECTS, *provable_names())} | SYNONYMS
+    if name := find_name(given, known):
+        return known[name]
+    unproved = find_name(given, CATALOGUE)
+    if related := find_name(given, RELATED_PROOFS):
+        closest = f"the closest one is raftproof prove {RELATED_PROOFS[related]}"
+        raise UsageError(f"{unproved or repr(given)} has no proof of its own: {closest}")
+    # The steps of an induction prove nothing on their own, so their names stand for the whole proof.
+    if find_name(given, code.THEOREMS):
+        return "code"
+    steps = [induction.preservation_name(action.name) for action in RAFT.actions]
+    if find_name(given, (induction.HOLDS_INITIALLY, *steps, induction.NOT_VACUOUS)):
+        return "raft"
+    if unproved and any(unproved in exploration.properties for exploration in SUITE):
+        command = f"raftproof check --property {slug_of(unproved)}"
+        raise UsageError(f"{unproved} has no proof of its own: model-check it with {command}")
+    if unproved:
+        raise UsageError(f"{unproved} has no proof of its own: raftproof judge checks it in other implementations")
+    advice = f"expected one of {', '.join(SUBJECTS)}, or a property such as election-safety (see --list)"
+    raise unknown_name("proof", given, map(slug_of, (*known, *CATALOGUE)), advice)
+
+
+def name_list(verbose: bool) -> str:
+    """Return the text of `prove --list`. Without `verbose`, it names only the main theorems."""
+    provable = provable_names()
+    main = {"quorum": list(QUORUM_PROPERTIES), **MAIN_THEOREMS}
+    titles = {"quorum": "Quorums", "raft": "Safety of the specification", "liveness": "Liveness"}
+    lines = [f"Whole proofs: {', '.join(SUBJECTS)}"]
+    for subject, title in titles.items():
+        names = [name for name in provable if provable[name] == subject] if verbose else main[subject]
+        slugs = [slug_of(name) for name in names]
+        lines += [
+            "",
+            f"{title}:",
+            *([INDENT + slug for slug in slugs] if verbose else wrapped_list(slugs, ",", INDENT)),
+        ]
+    others = len(provable) - sum(map(len, main.values()))
+    more = "" if verbose else f" Add --verbose to list {counted(others, 'more theorem')} and lemmas."
+    return "\n".join([*lines, "", *wrapped(f"To prove one of these, run raftproof prove NAME.{more}")])
