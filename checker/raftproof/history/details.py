@@ -36,7 +36,7 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
     reason = describe_stale_read(explanation, model) or NO_ORDER
     states = [model.show(state) for state in explanation.found.states(model)]
     if len(states) > MAX_STATES:
-        states = [*states[:MAX_STATES], "others"]
+        states = [*states[:MAX_STATES], "another value"]
     return Violation(
         where=f"{place}: impossible {call.operation}",
         event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",

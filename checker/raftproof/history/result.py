@@ -61,7 +61,7 @@ class HistoryJudgement(Judgement):
 
     def _state_lines(self, violation: Violation) -> Iterator[str]:
         if violation.before:  # the result is already part of the operation's line
-            yield f"  Possible states just before this operation: {violation.before['state']}"
+            yield f"  Just before this operation, the value must have been {violation.before['state']}."
 
     def _passed(self, checked: str) -> str:
         attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()

@@ -190,7 +190,7 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> No
         return
     kept = log.common_with(sequence.now.log)
     if kept < sequence.now.log.last:
-        reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
+        reason = f"the leader's log should be {sequence.now.log}, but it is {log}"
         sequence.deviate(StepViolation(properties.LEADER_APPEND_ONLY.name, reason, "log"))
         sequence.truncate(kept)
     for index in range(sequence.now.log.last + 1, log.last + 1):
@@ -325,7 +325,7 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
     now = sequence.now
     violations = []
     if state.votes is not None and not state.votes <= now.votes_granted:
-        reason = f"it counts a vote of {', '.join(sorted(state.votes - now.votes_granted))}"
+        reason = f"it counts a vote of {', '.join(sorted(state.votes - now.votes_granted))} without a valid response"
         violations.append(StepViolation("HandleVote", reason, "votes"))
     if not state.match:
         return violations
@@ -333,7 +333,9 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
     known[sequence.n] = now.log.last
     for follower, index in state.match.items():
         if index and index > known.get(follower, 0):
-            reason = f"match index {index} of {follower}, which has acknowledged {known.get(follower, 0)}"
+            reason = (
+                f"its match index for {follower} is {index}, but {follower} has acknowledged {known.get(follower, 0)}"
+            )
             violations.append(StepViolation("HandleAcknowledgement", reason, "match index"))
         if follower in matched and index < matched[follower]:
             reason = f"the match index of {follower} goes back from {matched[follower]} to {index}"

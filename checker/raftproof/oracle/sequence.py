@@ -125,7 +125,7 @@ class ActionSequence:
         by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
         known = "none" if known is None else known
         reported = "none" if reported is None else reported
-        return StepViolation(action, f"{by} the {name} is {known}, but {reported} is reported", name)
+        return StepViolation(action, f"{by}, the {name} should be {known}, but it is {reported}", name)
 
     def require_sent(self, action: str, fact: Fact) -> None:
         """Check that an action of this step sends this message."""

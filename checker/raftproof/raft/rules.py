@@ -31,7 +31,7 @@ Variant = str | type[Raft] | None
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
-AUDITED_CORE = "f551a3bbee88af4dbc81f94f94f8652e8d25516a98d9b70834abde8b2e82cd40"
+AUDITED_CORE = "37f6d94d5cdb7b47fab10dd4200c70dc5644e9f122ceac232d1c16052d57aa74"
 """The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
 
 Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.

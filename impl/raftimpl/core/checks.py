@@ -215,7 +215,6 @@ def require_invariants(before: ServerState, step: Step) -> None:
 def summary(state: ServerState) -> str:
     """Describe a server's state for an error message, without revealing any client data."""
     log = state.log
-    return (
-        f"({state.role.value} of term {state.current_term}, voted for {state.voted_for},"
-        f" log {log.first_index} to {log.last_index} ending in term {log.last_term}, committed {state.commit_index})"
-    )
+    vote = "no vote" if state.voted_for is None else f"voted for server {state.voted_for}"
+    end = f"log ending at index {log.last_index} of term {log.last_term}" if log.last_index else "empty log"
+    return f"({state.role.value} of term {state.current_term}, {vote}, {end}, commit index {state.commit_index})"

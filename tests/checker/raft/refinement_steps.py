@@ -106,7 +106,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a vote that is not recorded": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1), (Send(1, VOTE),),
-        "HandleRequestVote is violated: after HandleRequestVote the vote is s1, but none is reported",
+        "HandleRequestVote is violated: after HandleRequestVote, the vote should be s1, but it is none",
     ),
     "a vote that goes to another": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(2, VOTE),),
@@ -119,7 +119,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a vote that is taken back": (
         follower(1, voted_for=1), HeartbeatTimeout(), follower(1), (),
-        "HandleRequestVote is violated: without any action the vote is s1, but none is reported",
+        "HandleRequestVote is violated: without any action, the vote should be s1, but it is none",
     ),
     "a vote that is counted": (
         replace(candidate(), votes_granted=frozenset({0})), from_1(VOTE),
@@ -131,11 +131,11 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a refusal that is counted": (
         candidate(), from_1(RequestVoteResponse(1, False)), candidate(votes=frozenset({0, 1})), (),
-        "HandleVote is violated: it counts a vote of s1",
+        "HandleVote is violated: it counts a vote of s1 without a valid response",
     ),
     "an old vote that is counted": (
         candidate(2), from_1(VOTE), candidate(2, votes=frozenset({0, 1})), (),
-        "HandleVote is violated: it counts a vote of s1",
+        "HandleVote is violated: it counts a vote of s1 without a valid response",
     ),
     "a follower that counts a vote": (
         follower(1), from_1(VOTE), leader(1, (NO_OP,), (1, 0, 0)), (),
@@ -151,18 +151,18 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a new leader that knows too much": (
         candidate(), from_1(VOTE), leader(1, (), (0, 0, 1)), (),
-        "HandleAcknowledgement is violated: match index 1 of s2, which has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s2 is 1, but s2 has acknowledged 0",
     ),
     "a term that goes back": (
         follower(2), HeartbeatTimeout(), follower(1), (),
-        "UpdateTerm is violated: without any action the term is 2, but 1 is reported",
+        "UpdateTerm is violated: without any action, the term should be 2, but it is 1",
     ),
     "a leader that steps down in its term": (
         leader(1, (NO_OP,), (1, 0, 0)), CheckQuorum(), follower(1, (NO_OP,), voted_for=0), (), None,
     ),
     "a leader that steps down in its term and clears its vote": (
         leader(1, (NO_OP,), (1, 0, 0)), CheckQuorum(), follower(1, (NO_OP,)), (),
-        "HandleRequestVote is violated: after StepAside the vote is s0, but none is reported",
+        "HandleRequestVote is violated: after StepAside, the vote should be s0, but it is none",
     ),
     "a candidate that gives up by itself": (
         candidate(), CheckQuorum(), follower(1, voted_for=0), (),
@@ -191,7 +191,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a follower's own entry": (
         follower(1), ClientRequest(b"w1"), follower(1, (W1,)), (),
-        "HandleAppendEntries is violated: without any action the last index is 0, but 1 is reported",
+        "HandleAppendEntries is violated: without any action, the last index should be 0, but it is 1",
     ),
     "a leader that overwrites": (
         leader(1, (NO_OP, W1), (2, 0, 0)), ClientRequest(b"w2"), leader(1, (NO_OP, W2), (2, 0, 0)), (),
@@ -231,15 +231,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "more than was acknowledged": (
         leader(1, (NO_OP, W1), (2, 0, 0)), from_1(ACK), leader(1, (NO_OP, W1), (2, 2, 0)), (),
-        "HandleAcknowledgement is violated: match index 2 of s1, which has acknowledged 1",
+        "HandleAcknowledgement is violated: its match index for s1 is 2, but s1 has acknowledged 1",
     ),
     "an acknowledgement of an earlier term": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(2, (NO_OP,), (1, 1, 0)), (),
-        "HandleAcknowledgement is violated: match index 1 of s1, which has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s1 is 1, but s1 has acknowledged 0",
     ),
     "an acknowledgement that counts for another": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(1, (NO_OP,), (1, 0, 1)), (),
-        "HandleAcknowledgement is violated: match index 1 of s2, which has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s2 is 1, but s2 has acknowledged 0",
     ),
     "an entry that no quorum has": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 1), (),
@@ -255,7 +255,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a leader's commit index that goes back": (
         leader(1, (NO_OP,), (1, 1, 1), 1), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 1, 1)), (),
-        "AdvanceCommitIndex is violated: without any action the commit index is 1, but 0 is reported",
+        "AdvanceCommitIndex is violated: without any action, the commit index should be 1, but it is 0",
     ),
     # The follower
     "new entries": (
@@ -280,11 +280,11 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a candidate that gives up its vote": (
         candidate(), from_1(HEARTBEAT), follower(1), (Send(1, AppendEntriesResponse(1, True)),),
-        "HandleRequestVote is violated: after StepDown, AcknowledgeCommitted the vote is s0, but none is reported",
+        "HandleRequestVote is violated: after StepDown, AcknowledgeCommitted, the vote should be s0, but it is none",
     ),
     "a candidate that takes entries": (
         candidate(), from_1(AppendEntries(1, 0, 0, (NO_OP,))), candidate(log=(NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: without any action the last index is 0, but 1 is reported",
+        "HandleAppendEntries is violated: without any action, the last index should be 0, but it is 1",
     ),
     "entries after an entry of another term": (
         follower(2, (NO_OP,)), from_1(AppendEntries(2, 1, 2, (OF_TERM_2,))), follower(2, (NO_OP, OF_TERM_2)),
@@ -294,15 +294,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries of an old leader": (
         follower(2), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(2, (NO_OP,)),
         (Send(1, AppendEntriesResponse(2, True, 1)),),
-        "HandleAppendEntries is violated: without any action the last index is 0, but 1 is reported",
+        "HandleAppendEntries is violated: without any action, the last index should be 0, but it is 1",
     ),
     "a heartbeat that truncates": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1)), follower(1, (NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: after HandleAppendEntries the last index is 2, but 1 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries, the last index should be 2, but it is 1",
     ),
     "entries that are appended twice": (
         follower(1), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, NO_OP)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: after HandleAppendEntries the last index is 1, but 2 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries, the last index should be 1, but it is 2",
     ),
     "an acknowledgement of more than the message has": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, W1)),
@@ -316,12 +316,12 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a commit index beyond what matches": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1, (), 2)), follower(1, (NO_OP, W1), commit_index=2),
         (Send(1, ACK),),
-        "HandleAppendEntries is violated: after HandleAppendEntries the commit index is 1, but 2 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries, the commit index should be 1, but it is 2",
     ),
     "a commit index that goes back": (
         follower(1, (NO_OP,), commit_index=1), from_1(HEARTBEAT), follower(1, (NO_OP,)),
         (Send(1, AppendEntriesResponse(1, True)),),
-        "HandleAppendEntries is violated: after HandleAppendEntries the commit index is 1, but 0 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries, the commit index should be 1, but it is 0",
     ),
     # What the specification does not see
     "a request handed on": (
@@ -343,15 +343,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a crash that costs an entry": (
         follower(1, (NO_OP,)), Crash(), follower(1), (),
-        "Restart is violated: after Restart the last index is 1, but 0 is reported",
+        "Restart is violated: after Restart, the last index should be 1, but it is 0",
     ),
     "a crash that costs a vote": (
         follower(1, voted_for=1), Crash(), follower(1), (),
-        "Restart is violated: after Restart the vote is s1, but none is reported",
+        "Restart is violated: after Restart, the vote should be s1, but it is none",
     ),
     "a crash that leaves a leader with less": (
         leader(1, (NO_OP,), (1, 1, 0), 1), Crash(), leader(1, (NO_OP,), (1, 0, 0)), (),
-        "Restart is violated: after Restart the role is follower, but leader is reported",
+        "Restart is violated: after Restart, the role should be follower, but it is leader",
     ),
     "a crash that nobody notices": (follower(1, (NO_OP,)), Crash(), follower(1, (NO_OP,)), (), None),
     "a crash that leaves a commit index": (

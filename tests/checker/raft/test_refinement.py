@@ -121,19 +121,19 @@ def test_a_step_with_a_crash_point_refines_its_visible_prefix_and_a_restart(name
 LOST: dict[str, tuple[ServerState, int, Any, str]] = {
     "a vote": (
         follower(), 1, from_1(RequestVote(1, 0, 0)),
-        "Restart is violated: after UpdateTerm, HandleRequestVote, Restart the term is 1, but 0 is reported",
+        "Restart is violated: after UpdateTerm, HandleRequestVote, Restart, the term should be 1, but it is 0",
     ),
     "requests for votes": (
         follower(), 1, ElectionTimeout(),
-        "Restart is violated: after Timeout, RequestVote, Restart the term is 1, but 0 is reported",
+        "Restart is violated: after Timeout, RequestVote, Restart, the term should be 1, but it is 0",
     ),
     "an acknowledgement": (
         follower(1), 1, from_1(AppendEntries(1, 0, 0, (NO_OP,))),
-        "Restart is violated: after HandleAppendEntries, Restart the last index is 1, but 0 is reported",
+        "Restart is violated: after HandleAppendEntries, Restart, the last index should be 1, but it is 0",
     ),
     "an entry": (
         leader(1, (NO_OP,), (1, 0, 0)), 1, ClientRequest(b"w1"),
-        "Restart is violated: after ClientRequest, AppendEntries, Restart the last index is 2, but 1 is reported",
+        "Restart is violated: after ClientRequest, AppendEntries, Restart, the last index should be 2, but it is 1",
     ),
 }  # fmt: skip
 
@@ -281,12 +281,12 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "appends entries twice": (
         AppendsTwice, Bounds(terms=1, writes=0), "HandleAppendEntries",
-        "HandleAppendEntries is violated: after HandleAppendEntries the last index is 1, but 2 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries, the last index should be 1, but it is 2",
     ),
     "keeps what conflicts": (
         KeepsConflicts, Bounds(terms=2, writes=0), "HandleAppendEntries",
-        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the log is [1: term 2], but "
-        "[1: term 1] is reported",
+        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries, the log should be [1: term 2], "
+        "but it is [1: term 1]",
     ),
     "votes for everybody": (
         VotesForAll, Bounds(terms=1, writes=0), "HandleRequestVote",
@@ -306,7 +306,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "votes without recording it": (
         votes_without_recording, Bounds(terms=1, writes=0), "HandleRequestVote",
-        "HandleRequestVote is violated: after UpdateTerm, HandleRequestVote the vote is s0, but none is reported",
+        "HandleRequestVote is violated: after UpdateTerm, HandleRequestVote, the vote should be s0, but it is none",
     ),
     "sends a commit index beyond its own": (
         commits_too_much, Bounds(terms=1, writes=0), "AppendEntries",
@@ -318,7 +318,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "leads without resetting match_index": (
         leads_without_resetting, Bounds(terms=1, writes=0), "HandleAcknowledgement",
-        "HandleAcknowledgement is violated: match index 1 of s1, which has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s1 is 1, but s1 has acknowledged 0",
     ),
     "forgets its vote for itself": (
         forgets_its_vote, Bounds(terms=2, writes=0), "UpdateTerm",

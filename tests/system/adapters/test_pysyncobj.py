@@ -102,7 +102,7 @@ def match_index_goes_back(cluster: ScriptedCluster) -> None:
 
 
 SCHEDULES = {
-    commit_index_goes_back: "the commit index is 1, but 0 is reported",
+    commit_index_goes_back: "the commit index should be 1, but it is 0",
     old_term_is_committed: 'the guard "the entry is from the leader\'s current term" is false',
     match_index_goes_back: "the match index of 3 goes back from 1 to 0",
 }
@@ -129,7 +129,7 @@ def test_the_old_version_forgets_its_term_when_it_restarts() -> None:
             clusters[version] = cluster
             assert [entry.term for entry in cluster.logs["2"]] == [1]
     assert conforms(clusters[NEW])
-    assert "the term is 1, but 0 is reported" in first_fault(clusters[OLD]).reason
+    assert "the term should be 1, but it is 0" in first_fault(clusters[OLD]).reason
 
 
 # The fault of the newest version
@@ -172,7 +172,7 @@ def test_the_judge_notices_the_late_answer() -> None:
     with scripted(command(NEW), "12345") as cluster:
         late_answer(cluster)
         assert first_fault(cluster).rule == "HandleAcknowledgement"
-        assert "match index 1 of 2, which has acknowledged 0" in first_fault(cluster).reason
+        assert "its match index for 2 is 1, but 2 has acknowledged 0" in first_fault(cluster).reason
 
 
 def test_answers_of_older_terms_are_counted(reproduction: Reproduction) -> None:

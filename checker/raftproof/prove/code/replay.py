@@ -20,7 +20,7 @@ from raftproof.prove.code.conditions import QUESTIONS, SymbolicStep
 from raftproof.prove.code.explanation import NEW_CONFIGURATION
 from raftproof.prove.code.own_classes import core_class
 from raftproof.prove.code.own_fields import core_part
-from raftproof.prove.code.relation import IS_NO_OP
+from raftproof.prove.code.relation import IS_NO_OP, has_role
 from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.prove.interpreter.conversion import lifted
 from raftproof.prove.interpreter.examples import ExampleSearch, PathExample, TooLargeError, small_numbers
@@ -254,12 +254,20 @@ def content_of(given: RecordValue | None) -> RecordValue:
 
 
 def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
-    """Return conditions that make an example easy to read: small numbers, default options, no needless detail."""
+    """Return conditions that make an example plausible and easy to read, the most important ones first."""
     assert seen.before
     spec = SpecState()
-    plain = [
-        negation(truth(seen.before.fields[name])) for name in ("votes_granted", "confirmed_reads", "pending_reads")
+    before = seen.before
+    campaigns = any_of(has_role(before, core.Role.PRE_CANDIDATE), has_role(before, core.Role.CANDIDATE))
+    # The proof does not need these facts, so it allows states that contradict them. Readers would stumble over those.
+    plausible = [
+        implies(has_role(before, core.Role.PRE_CANDIDATE), OPTIONS["pre_vote"]),
+        all_of(*(implies(before.votes_granted.has(p), campaigns) for p in range(size.ids))),
+        implies(campaigns, before.votes_granted.has(SERVER)),
     ]
+    plain = [has_role(before, core.Role.FOLLOWER)]
+    plain += [any_of(p == SERVER, negation(before.votes_granted.has(p))) for p in range(size.ids)]
+    plain += [negation(truth(before.fields[name])) for name in ("confirmed_reads", "pending_reads")]
     plain += [negation(truth(seen.before.log.entries)), seen.before.log.snapshot.last_included_index == 0]
     for e in entries_of(size):
         members = configuration(spec.configuration_of(e))
@@ -272,7 +280,7 @@ def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
         plain += [all_of(*(negation(all_of(a.has(p), b.has(p))) for a, b in overlap for p in range(size.ids)))]
     defaults = [OPTIONS["max_append_entries"] == 64, OPTIONS["max_append_bytes"] == 1 << 20, OPTIONS["spares"] == 0]
     defaults += [condition for each in seen.own_options.values() for condition in small_numbers(each.value)]
-    return [*small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]
+    return [*plausible, *small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]
 
 
 # CPython

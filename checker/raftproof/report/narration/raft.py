@@ -19,7 +19,8 @@ from raftproof.engine.monitor import ARGUMENTS
 from raftproof.errors import ModelError
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property, Step, System, always_step
-from raftproof.oracle.actions import GuardViolation
+from raftproof.oracle.actions import GuardViolation, StepViolation
+from raftproof.oracle.sequence import RULE_OF
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
 from raftproof.raft.labels import PER_SERVER_FIELDS
@@ -43,7 +44,7 @@ from raftproof.report.narration.records import (
     ShownState,
 )
 from raftproof.report.narration.sentences import add_sentence, message_text
-from raftproof.wording import requirement_text
+from raftproof.wording import requirement_text, sentence
 from raftspec.proof import RAFT
 
 LABELS = RaftLabels()
@@ -154,8 +155,8 @@ class RaftNarrator(Narrator):
         step: Any = transition.step
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
         forbidden = next((note for note in told.notes if note.property == NAME), None)
-        if forbidden and isinstance(violation := self._refinement.violation(node, input, step), GuardViolation):
-            forbidden.text = f"{requirement_text(violation.action, violation.guard)}."
+        if forbidden and (violation := self._refinement.violation(node, input, step)):
+            forbidden.text = deviation_text(violation)
         # Every new leader initializes these fields in the same way, so they matter only if Raft forbids the step.
         if not forbidden and told.state.role == core.Role.LEADER.value != node.server.role.value:
             told.changes = [change for change in told.changes if change.partition(":")[0] not in PER_SERVER_FIELDS]
@@ -206,6 +207,15 @@ class RaftNarrator(Narrator):
             else:
                 narration.cause = Cause(first, f"Raft forbids step {first}. {note.text}")
             return
+
+
+def deviation_text(violation: StepViolation) -> str:
+    """Return a sentence that says how a step differs from the specification."""
+    if isinstance(violation, GuardViolation):
+        return f"{requirement_text(violation.action, violation.guard)}."
+    if violation.guard in RULE_OF:  # the reason for a wrong value already names the actions
+        return sentence(violation.reason)
+    return f"The server does not follow {violation.action}: {violation.reason}."
 
 
 def values_of(shown: ShownState) -> dict[str, Any]:

@@ -253,7 +253,7 @@ class EtcdServer(msgspec.Struct):
         right = [one for one in found if event.mismatch(one.server) is None] if with_configuration else found
         if not right:
             known = found[0].server.configuration
-            raise StepViolation("Apply", f"the configuration is {known}, but {event.members} is reported")
+            raise StepViolation("Apply", f"the configuration should be {known}, but it is {event.members}")
         return right
 
     def handling_stages(self, alternative: Alternative, *, may_follow: bool = False) -> Iterator[Alternative]:
@@ -313,7 +313,7 @@ class EtcdServer(msgspec.Struct):
                 first.pending.handle(sequence)
         except StepViolation as violation:
             name, known, shown = mismatch
-            reason = f"{violation.reason}; the {name} is {known}, but {shown} is reported"
+            reason = f"{violation.reason}; the {name} should be {known}, but it is {shown}"
             return StepViolation(violation.action, reason)
         return sequence.mismatch(*(event.mismatch(sequence.now) or mismatch))
 

@@ -471,7 +471,7 @@ class EtcdTraceValidator:
         def after(alternative: Alternative) -> Alternative:
             own_match = dict(alternative.server.match_index).get(node.name, 0)
             if match_reported is not None and match_reported > own_match:  # a lower one only permits less
-                reason = f"its own match index is {own_match}, but {match_reported} is reported"
+                reason = f"its own match index should be {own_match}, but it is {match_reported}"
                 raise StepViolation("HandleAcknowledgement", reason)
             sequence = node.sequence(alternative)
             if message.type == "MsgVoteResp":  # sent before the vote is recorded

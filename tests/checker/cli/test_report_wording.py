@@ -1,0 +1,36 @@
+"""Reports that a first reader took for something else."""
+
+import pytest
+
+from raftimpl.core.checks import summary
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Role, ServerState
+from raftproof.cli.main import main
+from raftproof.prove import prove_code
+from tests.conftest import ROOT
+
+
+def test_the_value_of_a_register_does_not_read_as_a_count(capsys: pytest.CaptureFixture[str]) -> None:
+    main(["judge", "history", str(ROOT / "tests/data/histories/stale-read.log")])
+    assert "Just before this operation, the value must have been 2." in capsys.readouterr().out
+
+
+def test_a_wrong_value_says_which_one_is_right(capsys: pytest.CaptureFixture[str]) -> None:
+    main(["mutants", "never-persist-vote", "--verbose", "--workers", "1"])
+    assert ". After Restart, the term should be 1, but it is 0." in " ".join(capsys.readouterr().out.split())
+
+
+def test_an_empty_log_has_no_range() -> None:
+    assert summary(Raft(3).start(0)) == "(follower of term 0, no vote, empty log, commit index 0)"
+
+
+class VotesTwice(Raft):
+    def has_vote_for(self, state: ServerState, candidate: int) -> bool:
+        return True
+
+
+@pytest.mark.thorough  # Z3 takes several seconds
+def test_the_example_of_a_refutation_is_a_plain_follower() -> None:
+    refutation = prove_code(VotesTwice).refutation
+    assert refutation is not None
+    assert (refutation.replay.before.role, refutation.replay.before.votes_granted) == (Role.FOLLOWER, frozenset())
