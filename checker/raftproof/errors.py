@@ -8,6 +8,8 @@ import traceback
 from collections.abc import Iterable
 from difflib import get_close_matches
 
+from raftproof.wording import Name, find_name
+
 MIN_SIMILARITY = 0.7
 """How similar a known name must be for a suggestion, from 0 to 1. difflib's default suggests unrelated names."""
 
@@ -70,6 +72,19 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
     elif not advice:
         advice = f"expected one of {', '.join(by_lower_case.values())}"
     return UsageError(f"unknown {kind} {name!r}: {advice}")
+
+
+def known_name(kind: str, given: str, known: Iterable[Name], advice: str = "") -> Name:
+    """Return the known name that `given` spells. Otherwise raise the UsageError of `unknown_name`.
+
+    >>> known_name("property", "LeaderAppendOnly", ["Election Safety", "Leader Append-Only"])
+    'Leader Append-Only'
+    """
+    names = list(known)
+    found = find_name(given, names)
+    if found is None:
+        raise unknown_name(kind, given, names, advice)
+    return found
 
 
 def missing_extra(feature: str, extra: str) -> UsageError:

@@ -1,7 +1,13 @@
-"""Text helpers that all packages use to word their messages."""
+"""Text helpers that all packages use to word their messages, and to match the names that a user types."""
 
 import re
 from collections.abc import Iterable, Sequence
+from typing import TypeVar
+
+Name = TypeVar("Name", bound=str)
+
+SEPARATORS = re.compile(r"[\s_.,:'()/-]")
+"""The characters that do not distinguish names. Operators do, because a user may name a property "x < 3"."""
 
 
 def counted(number: int, noun: str, plural: str | None = None) -> str:
@@ -56,3 +62,27 @@ def name_the_server(clause: str) -> str:
 def server_phrase(name: str) -> str:
     """Return a server's name for use in a sentence. A bare number would read like a count or a step's number."""
     return f"server {name}" if name.isdigit() else name
+
+
+def spelling_key(name: str) -> str:
+    """Return what all spellings of a name have in common.
+
+    >>> {spelling_key(name) for name in ("Election Safety", "ElectionSafety", "election-safety", "election_safety")}
+    {'electionsafety'}
+    """
+    return SEPARATORS.sub("", name.lower())
+
+
+def slug_of(name: str) -> str:
+    """Return the spelling of a built-in name that needs no quotes in a shell, such as "election-safety"."""
+    return "-".join(re.findall("[a-z0-9+]+", name.lower().replace("'", "")))
+
+
+def find_name(given: str, known: Iterable[Name]) -> Name | None:
+    """Return the known name that `given` spells, or None if there is none.
+
+    If several known names differ only in their spelling, `given` must equal one of them.
+    """
+    key = spelling_key(str(given))
+    matches = [name for name in dict.fromkeys(known) if spelling_key(name) == key]
+    return matches[0] if len(matches) == 1 else next((name for name in matches if name == given), None)

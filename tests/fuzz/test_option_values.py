@@ -8,7 +8,7 @@ from raftproof.cli import options
 from raftproof.cli.prove_quorum.documents import ClusterDocuments
 from raftproof.cli.prove_quorum.sources import add_inventory
 from raftproof.errors import RaftproofError
-from raftproof.prove.quorum.rule_text import RuleText
+from raftproof.prove.quorum.formulas.rule_text import RuleText
 from tests.conftest import ROOT
 from tests.support.fuzzing import fuzz
 

@@ -31,12 +31,11 @@ from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
 from raftproof.adapter.tapes.corpus import SavedCorpus
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.model import Network
-from raftproof.names import known_name
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator

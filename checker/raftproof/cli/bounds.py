@@ -21,9 +21,8 @@ from raftproof.cli.options import (
     parse_candidates,
     parse_cut,
 )
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.model import Network
-from raftproof.names import known_name
 from raftproof.raft.bounds import Bounds
 
 CommandFunction = Callable[..., int]

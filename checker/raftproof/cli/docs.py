@@ -6,7 +6,7 @@ import typer
 
 from raftproof.bundle.sources import ROOT
 from raftproof.cli.exits import SUCCESS
-from raftproof.names import known_name
+from raftproof.errors import known_name
 from raftproof.report.markdown_text import reflow_markdown
 from raftproof.wrapping import wrapped
 

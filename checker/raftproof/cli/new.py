@@ -9,7 +9,7 @@ import typer
 from raftproof.bundle.projects import LANGUAGES, STYLES, write_project
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
-from raftproof.names import known_name
+from raftproof.errors import known_name
 from raftproof.wrapping import wrapped
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")

@@ -6,7 +6,7 @@ from typing import Annotated
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.cli.output import write_or_print
-from raftproof.names import known_name
+from raftproof.errors import known_name
 from raftproof.prove.export import specification_text, tla_config, tla_module
 from raftproof.report.markdown_text import reflow_markdown
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
+from raftproof.errors import known_name
 from raftproof.history.events import ClientEvent, ClientHistory
 from raftproof.history.formats import jepsen, robustness
 from raftproof.history.formats.edn import edn_value
@@ -14,8 +15,8 @@ from raftproof.history.models.etcd import Etcd
 from raftproof.history.models.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftproof.history.values import text_of
 from raftproof.lines import Lines
-from raftproof.names import find_name, known_name
 from raftproof.saved_files import FileKind, parse_signature, wrong_kind
+from raftproof.wording import find_name
 
 
 @dataclass(frozen=True)

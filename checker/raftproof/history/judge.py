@@ -17,7 +17,7 @@ from typing import Any
 
 from raftproof.arguments import checks_arguments
 from raftproof.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.history.catalogue import resolve_names
 from raftproof.history.details import anomaly_violation, details, reached_limits, search_violation
 from raftproof.history.events import (
@@ -45,7 +45,6 @@ from raftproof.history.shrinking import explain
 from raftproof.history.watches.search import WatchSearch
 from raftproof.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
 from raftproof.lines import Record
-from raftproof.names import known_name
 
 MAX_CONFIGURATIONS = 2_000_000
 """The default limit on the configurations that a search may visit. Most histories need only thousands."""

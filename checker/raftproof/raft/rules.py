@@ -21,9 +21,9 @@ from raftimpl.timers import Timers, timers_of
 from raftproof.engine.semantics import describe
 from raftproof.errors import UsageError
 from raftproof.imports import allow_user_module, is_module_name
-from raftproof.names import find_name
 from raftproof.raft.mutants import MUTANTS, mutant_named
 from raftproof.tasks import PACKAGES, digest_of, source_digest
+from raftproof.wording import find_name
 
 Variant = str | type[Raft] | None
 """Rules by their name, or as a class, which only this process can use. None stands for our own rules."""

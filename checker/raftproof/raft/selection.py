@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
+from raftproof.errors import known_name
 from raftproof.model import Property, PropertyKind
-from raftproof.names import known_name
 
 
 def select_properties(properties: Iterable[Property], names: Sequence[str | Property] | None) -> list[Property]:

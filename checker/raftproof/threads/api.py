@@ -8,12 +8,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.judgement import SkippedPart
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY
-from raftproof.names import known_name
 from raftproof.tasks import require_valid_workers, tasks_on
 from raftproof.threads.generator import INGREDIENTS, Ingredient
 from raftproof.threads.monitor import violations_in

@@ -25,7 +25,7 @@ from raftimpl.server.backend import NodeBackend
 from raftimpl.server.process import Build
 from raftimpl.steps import Steps
 from raftimpl.store.machine import StoreMachine
-from raftproof.names import known_name
+from raftproof.errors import known_name
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.mutants.catalogue import suggest_by_topic
 from raftproof.raft.rules import split_name, variant_named

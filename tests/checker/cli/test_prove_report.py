@@ -19,13 +19,13 @@ import z3
 
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.names import OVERLAP_THEOREMS, provable_names, resolve_name
-from raftproof.names import slug_of
 from raftproof.prove import TheoremResult
 from raftproof.prove.code.theorems import CodeOutcome
 from raftproof.prove.queries import Query, Theorem, answer_of, ask
 from raftproof.prove.safety import induction
 from raftproof.prove.safety.portfolio import Certificate
 from raftproof.verdict import Verdict
+from raftproof.wording import slug_of
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
 from tests.support.marks import thorough

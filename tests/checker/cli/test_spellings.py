@@ -14,15 +14,15 @@ from raftproof.cli.main import main
 from raftproof.cli.prove.names import SUBJECTS, provable_names, resolve_name
 from raftproof.cli.prove.properties import plan_property
 from raftproof.cli.prove.stages import RulesStage
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.imports import USER_MODULES
-from raftproof.names import find_name, known_name, slug_of
 from raftproof.oracle.trace.guards import GUARDS, allowed_guards
 from raftproof.prove import CodeOptions
 from raftproof.prove.code import theorems as code
 from raftproof.raft.mutants import MUTANTS, mutant_named
 from raftproof.raft.rules import variant_name, variant_named, variant_options
 from raftproof.raft.suite.selection import select_explorations, suite_property_names
+from raftproof.wording import find_name, slug_of
 from tests.conftest import ROOT
 from tests.support.marks import thorough
 

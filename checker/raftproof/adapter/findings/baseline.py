@@ -14,9 +14,9 @@ from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
 from raftproof.findings.symptoms import DeviationKind, MessageTerm
-from raftproof.names import find_name
 from raftproof.oracle.steps import Role
 from raftproof.oracle.trace.guards import GUARDS, allowed_guards
+from raftproof.wording import find_name
 
 HEADING = """\
 # Deviations from the specification that `raftproof judge adapter --baseline FILE` accepts.

@@ -30,11 +30,10 @@ from raftproof.cli.progress import progress_on_stderr
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError
 from raftproof.engine.checking import run_check
 from raftproof.engine.modes import require_mergeable_states
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
-from raftproof.names import known_name
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.check.route import LevelResult, RaftCheck, Resources, new_check, plan_levels, run_levels
 from raftproof.raft.labels import RaftLabels

@@ -9,9 +9,9 @@ from raftproof.cli.bounds import parse_network
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
+from raftproof.errors import known_name
 from raftproof.files import require_writable
 from raftproof.judgement import JudgeInterrupt
-from raftproof.names import known_name
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.formats import FORMATS
 

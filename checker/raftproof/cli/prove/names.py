@@ -5,7 +5,6 @@ from functools import cache
 from raftproof.cli.prove.report import MAIN_THEOREMS
 from raftproof.cli.prove.stages import Subject
 from raftproof.errors import UsageError, unknown_name
-from raftproof.names import find_name, slug_of
 from raftproof.prove.code import theorems as code
 from raftproof.prove.liveness import theorems as liveness
 from raftproof.prove.liveness.logic import Lemma, RunFact
@@ -14,7 +13,7 @@ from raftproof.prove.safety import induction
 from raftproof.prove.safety.dependencies import propositions_of
 from raftproof.raft.suite import SUITE
 from raftproof.report.proofs.theorems import INDENT
-from raftproof.wording import counted
+from raftproof.wording import counted, find_name, slug_of
 from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.proof import RAFT
 from raftspec.properties import CATALOGUE, REFINES_THE_SPECIFICATION

@@ -15,7 +15,6 @@ from raftproof.cli.prove.names import (
 )
 from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
-from raftproof.names import slug_of
 from raftproof.prove.code import theorems as code
 from raftproof.prove.code.theorems import theorem_phrase
 from raftproof.prove.export.notation import formula_text
@@ -30,7 +29,7 @@ from raftproof.report.proofs.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SU
 from raftproof.report.proofs.document import SYMBOLS
 from raftproof.report.proofs.theorems import INDENT
 from raftproof.verdict import Conclusion, Verdict
-from raftproof.wording import counted, sentence
+from raftproof.wording import counted, sentence, slug_of
 from raftproof.wrapping import SCREEN_LINES, wrapped
 from raftspec.proof import RAFT
 

@@ -6,11 +6,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from raftproof.arguments import checks_arguments
-from raftproof.errors import FormatError, UsageError
+from raftproof.errors import FormatError, UsageError, known_name
 from raftproof.judgement import JudgeInterrupt, Judgement, allowed_doubts, open_doubts
 from raftproof.lines import Lines, Record, RecordLines, open_lines
 from raftproof.model import Network
-from raftproof.names import find_name, known_name
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
 from raftproof.oracle.trace.formats import FORMATS, FormatName, detect_format
@@ -18,6 +17,7 @@ from raftproof.oracle.trace.guards import allowed_guards
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator, read_header
 from raftproof.saved_files import FileKind, explain_wrong_kind
+from raftproof.wording import find_name
 
 PROGRESS_EVERY = 1_000
 """Number of events between two calls of the progress function."""

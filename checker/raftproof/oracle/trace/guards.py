@@ -12,7 +12,7 @@ A guard is needed unless there is evidence that it is not. The evidence is one o
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from raftproof.names import known_name
+from raftproof.errors import known_name
 from raftproof.oracle.actions import ACTIONS, StepViolation
 from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties

@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
+from raftproof.errors import known_name
 from raftproof.model import Network
-from raftproof.names import known_name
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
 

@@ -27,7 +27,7 @@ from raftproof.prove.interpreter.path import SYMBOL, Effort, path
 from raftproof.prove.interpreter.source import class_member, definition_of, inside
 from raftproof.prove.interpreter.terms import Term, as_z3, if_else
 from raftproof.prove.interpreter.values import RecordValue, number
-from raftproof.prove.quorum.rule_text import RuleText
+from raftproof.prove.quorum.formulas.rule_text import RuleText
 from raftspec.quorum import greatest_index_held_by
 
 MAJORITY = VOTER_COUNT / 2 + 1

@@ -1,8 +1,7 @@
 """Quorums: theorems for every number of servers, your own rules, and deployments in zones.
 
 - The model: `systems` defines quorum systems, and `overlaps` says which of their quorums must share a server.
-- Text: `rule_text` reads formulas in n, and `system_text` reads expressions over named servers.
-  `rule_fractions` turns a formula's fractions into integer arithmetic, and `rule_functions` reads Python functions.
+- Text: `formulas` reads rules in n, and `system_text` reads expressions over named servers.
 - Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the smallest deployment.
 - One deployment, by the exact `search`: `deployments` and `domains` describe it, `survival` checks it,
   `plans` changes it, and `etcdctl` generates the commands for a plan. `encoding` exports the search's answers.

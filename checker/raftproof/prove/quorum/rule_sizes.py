@@ -8,9 +8,9 @@ import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
-from raftproof.prove.quorum.rule_functions import FunctionFormula, NoFormulaError, trace_function
-from raftproof.prove.quorum.rule_text import RuleText
-from raftproof.prove.quorum.symbolic_int import SymbolicInt
+from raftproof.prove.quorum.formulas.rule_functions import FunctionFormula, NoFormulaError, trace_function
+from raftproof.prove.quorum.formulas.rule_text import RuleText
+from raftproof.prove.quorum.formulas.symbolic_int import SymbolicInt
 from raftproof.prove.smtlib import recording
 from raftspec.quorum import majority
 

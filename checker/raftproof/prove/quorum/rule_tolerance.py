@@ -8,8 +8,8 @@ import msgspec
 import z3
 
 from raftproof.prove.queries import Query, ask
+from raftproof.prove.quorum.formulas.symbolic_int import formula
 from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, QuorumSizes, least_size, n
-from raftproof.prove.quorum.symbolic_int import formula
 from raftproof.prove.smtlib import recording
 from raftspec.quorum import fault_tolerance
 

@@ -19,6 +19,7 @@ import z3
 from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask, follow
+from raftproof.prove.quorum.formulas.rule_functions import FLOATS_EXACT_UP_TO
 from raftproof.prove.quorum.overlaps import (
     WITHOUT_ELECTIONS,
     Overlap,
@@ -27,7 +28,6 @@ from raftproof.prove.quorum.overlaps import (
     required_overlaps,
     rules_by_kind,
 )
-from raftproof.prove.quorum.rule_functions import FLOATS_EXACT_UP_TO
 from raftproof.prove.quorum.rule_sizes import (
     CHECKED_UP_TO,
     QuorumRule,

@@ -5,9 +5,17 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.rule_fractions import ROUNDINGS, SIZE_NAMES
+from raftproof.prove.quorum.formulas.rule_fractions import ROUNDINGS, SIZE_NAMES
+from raftproof.prove.quorum.formulas.rule_text import (
+    CHOICES,
+    MAX_NUMBER,
+    number,
+    parsed,
+    refusal,
+    shown,
+    without_fractions,
+)
 from raftproof.prove.quorum.rule_sizes import executed
-from raftproof.prove.quorum.rule_text import CHOICES, MAX_NUMBER, number, parsed, refusal, shown, without_fractions
 from raftproof.prove.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least, majority_of
 
 MAX_CHARACTERS = 4_000

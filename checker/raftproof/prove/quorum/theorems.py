@@ -18,8 +18,8 @@ import z3
 
 from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follow
 from raftproof.prove.quorum.encoding import total
+from raftproof.prove.quorum.formulas.symbolic_int import formula
 from raftproof.prove.quorum.overlaps import OF_ONE_RULE
-from raftproof.prove.quorum.symbolic_int import formula
 from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of, in_words
 from raftproof.prove.safety.symbolic import conjunction, implication
 from raftproof.prove.smtlib import record

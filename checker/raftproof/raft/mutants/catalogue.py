@@ -5,9 +5,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from raftimpl.core.raft import Raft
-from raftproof.names import known_name, spelling_key
+from raftproof.errors import known_name
 from raftproof.raft.bounds import Bounds
-from raftproof.wording import listed_briefly
+from raftproof.wording import listed_briefly, spelling_key
 from raftspec.properties import RaftProperty
 
 

@@ -10,9 +10,9 @@ The properties that are checked only on request are in `raftproof.raft.liveness`
 """
 
 from raftimpl.core.raft import Raft
+from raftproof.errors import known_name
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property
-from raftproof.names import known_name
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.liveness.recovery import RecoveryMonitor
 from raftproof.raft.liveness.synchrony import liveness_property

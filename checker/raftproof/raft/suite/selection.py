@@ -2,8 +2,7 @@
 
 from collections.abc import Collection, Sequence
 
-from raftproof.errors import UsageError
-from raftproof.names import known_name
+from raftproof.errors import UsageError, known_name
 from raftproof.raft.suite.explorations import SAMPLED, SUITE, Exploration
 
 

@@ -5,7 +5,7 @@ from itertools import combinations
 
 from hypothesis import strategies as st
 
-from raftproof.prove.quorum.rule_text import MAX_CHARACTERS, MAX_NODES
+from raftproof.prove.quorum.formulas.rule_text import MAX_CHARACTERS, MAX_NODES
 
 COMPARISONS = ("<", "<=", ">", ">=", "==", "!=")
 

@@ -23,7 +23,7 @@ from raftproof.prove import (
     smallest_deployment,
 )
 from raftproof.prove.quorum import search
-from raftproof.prove.quorum.rule_text import RuleText
+from raftproof.prove.quorum.formulas.rule_text import RuleText
 from raftproof.prove.quorum.system_text import read_system
 from tests.checker.prove.quorum.brute_force import (
     NAMES,

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.rule_text import RuleText
-from raftproof.prove.quorum.symbolic_int import SymbolicInt
+from raftproof.prove.quorum.formulas.rule_text import RuleText
+from raftproof.prove.quorum.formulas.symbolic_int import SymbolicInt
 from tests.checker.prove.quorum.expressions import RULES, by_python
 
 n = z3.Int("n")

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.symbolic_int import SymbolicBool, SymbolicInt, chosen
+from raftproof.prove.quorum.formulas.symbolic_int import SymbolicBool, SymbolicInt, chosen
 
 ARITHMETIC = [operator.add, operator.sub, operator.mul, operator.floordiv, operator.mod]
 COMPARISONS = [operator.lt, operator.le, operator.gt, operator.ge, operator.eq, operator.ne]

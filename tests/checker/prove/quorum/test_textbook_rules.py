@@ -16,9 +16,9 @@ from raftproof.cli.main import main
 from raftproof.errors import UsageError
 from raftproof.prove import Deployment, check_quorum_rule
 from raftproof.prove.code.quorums import with_quorum_rules
-from raftproof.prove.quorum.rule_functions import FLOATS_EXACT_UP_TO, NoFormulaError, trace_function
+from raftproof.prove.quorum.formulas.rule_functions import FLOATS_EXACT_UP_TO, NoFormulaError, trace_function
+from raftproof.prove.quorum.formulas.rule_text import RuleText
 from raftproof.prove.quorum.rule_sizes import n as symbol
-from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.prove.quorum.rules import EXACT_DIVISION
 from tests.checker.prove.quorum.expressions import COMPARISONS, readable
 

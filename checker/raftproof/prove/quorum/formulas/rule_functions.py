@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, NoReturn
 import z3
 
 from raftproof.prove.queries import Query, ask
-from raftproof.prove.quorum.symbolic_int import SymbolicInt, floor_quotient
+from raftproof.prove.quorum.formulas.symbolic_int import SymbolicInt, floor_quotient
 
 MAX_PATHS = 100
 MAX_COMPARISONS_PER_PATH = 60
@@ -50,8 +50,8 @@ class FunctionFormula(NamedTuple):
 
 
 @dataclass
-class Path:
-    """One call of the function.
+class TracedCall:
+    """One call of the function, which takes one path through its code.
 
     Attributes:
         n: The symbol for the number of servers.
@@ -117,7 +117,7 @@ class TracedNumber:
     value is a dyadic fraction, such as an integer. To keep that true, such a float may only be added to an exact one.
     """
 
-    path: Path
+    path: TracedCall
     term: Any
     denominator: int = 1
     is_float: bool = False
@@ -309,7 +309,7 @@ def trace_function(function: Callable[[Any], Any], n: Any) -> FunctionFormula:
     defined = z3.BoolVal(False)
     uses_floats = False
     for _ in range(MAX_PATHS):
-        path = Path(n, waiting.pop(), waiting)
+        path = TracedCall(n, waiting.pop(), waiting)
         argument = TracedNumber(path, n)
         result = argument.operand(function(argument)).as_int().term
         require_small_floats(path)
@@ -322,7 +322,7 @@ def trace_function(function: Callable[[Any], Any], n: Any) -> FunctionFormula:
     raise NoFormulaError(f"it has more than {MAX_PATHS} paths; expected no loop up to n")
 
 
-def require_small_floats(path: Path) -> None:
+def require_small_floats(path: TracedCall) -> None:
     limits = [z3.And(term >= -MAX_FLOAT_NUMERATOR, term <= MAX_FLOAT_NUMERATOR) for term in path.float_numerators]
     if limits and not path.implies(z3.Implies(path.n <= FLOATS_EXACT_UP_TO, z3.And(limits))):
         raise NoFormulaError(INEXACT)

@@ -12,8 +12,8 @@ from itertools import islice, pairwise
 from typing import Any
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.rule_fractions import FractionRewriter
-from raftproof.prove.quorum.symbolic_int import SymbolicBool, SymbolicInt, chosen, symbolic_int
+from raftproof.prove.quorum.formulas.rule_fractions import FractionRewriter
+from raftproof.prove.quorum.formulas.symbolic_int import SymbolicBool, SymbolicInt, chosen, symbolic_int
 
 MAX_CHARACTERS = 200
 MAX_NODES = 100
