@@ -10,6 +10,7 @@ from raftproof.adapter.cluster import AdapterCluster, Checks
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
 from raftproof.adapter.recovery import FULL_PATIENCE, Standstill, recover
 from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.steps import Message
 
 END_OF_RUN = (AdapterError, InconclusiveError)
 """The errors that end a run. The cluster then has a `violation`, or its state can no longer be checked."""
@@ -66,9 +67,17 @@ def replayed_events(cluster: AdapterCluster, events: Iterable[ClusterEvent]) -> 
 
 
 def deliver_similar(cluster: AdapterCluster, event: ClusterEvent) -> bool:
+    message = similar_message(cluster, event)
+    if message is None:
+        return False
+    source, _, position = cluster.messages.origin_of(message)
+    return cluster.execute(replace(event, source=source, position=position))
+
+
+def similar_message(cluster: AdapterCluster, delivery: ClusterEvent) -> Message | None:
+    """Return the newest waiting message that has the sender, the receiver and the type of `delivery`."""
     for message in reversed(cluster.messages.waiting):
-        is_on_link = message.sender == event.sender and message.to == event.server
-        if is_on_link and event.message_type in (None, type(message).__name__):
-            source, _, position = cluster.messages.origin_of(message)
-            return cluster.execute(replace(event, source=source, position=position))
-    return False
+        is_on_link = message.sender == delivery.sender and message.to == delivery.server
+        if is_on_link and delivery.message_type in (None, type(message).__name__):
+            return message
+    return None

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from raftproof.arguments import checks_arguments
+from raftproof.errors import UsageError
 from raftproof.kit.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.failures import describe_failure
@@ -26,17 +27,24 @@ class Cluster:
     Args:
         name: The library and its version, for reports.
         new_server: A factory that takes a `Host` and returns a server with an empty disk.
+
+    Attributes:
+        error: The last exception that a server has raised. The protocol reports only its text and its traceback.
     """
 
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
         self.name = name
         self._new_server = new_server
         self.members: dict[str, ObservedServer] = {}
+        self.error: BaseException | None = None
 
     def __getstate__(self) -> dict[str, Any]:
         """A worker process begins its own runs, so it needs no servers or messages, which may be unpicklable."""
         of_this_run = ("_sent", "_distinct", "_dumper")
-        return {name: value for name, value in vars(self).items() if name not in of_this_run} | {"members": {}}
+        return {name: value for name, value in vars(self).items() if name not in of_this_run} | {
+            "members": {},
+            "error": None,
+        }
 
     def ask(self, request: Mapping[str, Any]) -> Json:
         """Execute one request of the adapter protocol, and return the response."""
@@ -44,14 +52,14 @@ class Cluster:
             try:
                 return self._begin(request)
             except FAILURES as error:
-                return describe_failure(error)
+                return self._failure(error)
         if request["do"] == "run":
             try:
                 return {"results": self._run(request)}
             except UnreadableError as error:
                 return {"error": str(error)}
         name = self._sent.sent[request["message"]].to if request["do"] == "deliver" else request["server"]
-        return respond(self.members[name], request)
+        return self._respond(self.members[name], request)
 
     def close(self) -> None:
         """Shut down all servers."""
@@ -93,7 +101,7 @@ class Cluster:
     def _member(self, name: str, messages: Messages) -> ObservedServer:
         server = self._new_server(Host(name, self._begun))
         if not isinstance(server, Server):
-            raise TypeError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
+            raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
         has_pending_writes = self._begun.get("pending_writes", False)
         if isinstance(server, EventLoopServer):
             return ObservedLoopServer(server, messages, server.timing or self._timing, has_pending_writes)
@@ -112,10 +120,10 @@ class Cluster:
             if request["history"]:
                 member.look()
         except FAILURES as error:
-            return [describe_failure(error)]
+            return [self._failure(error)]
         results = []
         for input in request["inputs"]:
-            result = respond(member, input)
+            result = self._respond(member, input)
             results.append(result)
             if "steps" not in result:
                 break
@@ -126,18 +134,21 @@ class Cluster:
         member.discard()
         return results
 
+    def _respond(self, member: ObservedServer, request: Mapping[str, Any]) -> Json:
+        do = request["do"]
+        if do in member.server.unsupported:
+            return {"unsupported": member.server.unsupported[do]}
+        if not member.knows(do):
+            return {"unsupported": f"this adapter does not know {do}"}
+        try:
+            return {"steps": member.steps(request)}
+        except UnreadableError:
+            raise
+        except FAILURES as error:
+            return self._failure(error)
 
-def respond(member: ObservedServer, request: Mapping[str, Any]) -> Json:
-    do = request["do"]
-    if do in member.server.unsupported:
-        return {"unsupported": member.server.unsupported[do]}
-    if not member.knows(do):
-        return {"unsupported": f"this adapter does not know {do}"}
-    try:
-        return {"steps": member.steps(request)}
-    except UnreadableError:
-        raise
-    except FAILURES as error:
+    def _failure(self, error: BaseException) -> Json:
+        self.error = error
         return describe_failure(error)
 
 

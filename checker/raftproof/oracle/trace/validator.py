@@ -33,6 +33,7 @@ from raftproof.oracle.trace.guards import Guard, allowed_guards, guard_of
 from raftproof.oracle.trace.members import last_change_of_voters
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.observed import ObservedStep
+from raftproof.oracle.trace.properties import SafetyMonitorState, Vote
 from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
 from raftproof.oracle.trace.writes import DiskPromises, own_count
 from raftproof.saved_files import FileKind, parse_signature
@@ -112,6 +113,36 @@ class TraceValidator(SafetyValidator):
     @property
     def step_deviations(self) -> Sequence[Deviation]:
         return [self._deviation(false_guard) for false_guard in self._false_guards]
+
+    def judge_step(
+        self, server: msg.TraceState, log: Sequence[msg.TracedEntry], step: msg.TraceStep
+    ) -> Violation | None:
+        """Judge a single step without the trace that has led to it. Use a new validator for each call.
+
+        The step's server is assumed to have reached the state `server` with the entries `log` legally, and the received
+        message is assumed to have been sent legally. The result and `step_deviations` are the same as for `step`.
+        """
+        name = step.server
+        before = replace(
+            self._initial,
+            current_term=server.term,
+            voted_for=server.vote,
+            log=SpecLog().followed_by(map(msg.term_and_change, log)),
+            candidate=server.role == "candidate",
+            leader=server.role == "leader",
+            commit_index=server.commit,
+        )
+        self._servers[name] = with_reported_counts(before, server)
+        self._matches[name] = ReportedMatches(server.term, server.match or {})
+        vote = Vote(server.term, server.vote) if server.vote else None
+        self._properties.restore(name, SafetyMonitorState(vote, must_keep=server.commit))
+        self._properties.check_entries(0, log)
+        if message := step.message:
+            self._actions.reached.add(message.term)
+            self._send(message, content_of(message, self._initial))
+            if type(message) is msg.AppendEntries:
+                self._properties.check_entries(message.prev_index, message.entries)
+        return self.step(step)
 
     def members(self, server: str) -> frozenset[str]:
         """Return the members of the cluster, as a server knows them."""

@@ -133,7 +133,7 @@ def story_block(
     name: str, shown: ShownReproduction, variants: Sequence[ReportRow], columns: int, brief_steps: int | None = None
 ) -> Iterator[str]:
     is_brief = brief_steps is not None
-    yield from wrapped(shown.title, f"{name}. ", columns=columns)
+    yield from wrapped(shown.title, name and f"{name}. ", columns=columns)
     yield from wrapped(shown.reason, INDENT, columns=columns)
     yield from row_lines([*shown.rows, *variants], columns)
     if shown.narration:
