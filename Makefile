@@ -67,6 +67,7 @@ docs: $(VENV)/installed-docs
 RELEASE_INSTALL := $(BIN)/python -m pip --python build/release/bin/python install --quiet --disable-pip-version-check --no-compile
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
+# Last comes the tutorial on pytest, with nothing but the wheels, pytest and Hypothesis.
 release: $(VENV)/installed-dev
 	rm -rf dist build/release
 	for project in spec impl .; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
@@ -76,6 +77,9 @@ release: $(VENV)/installed-dev
 	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/system/library -m "not thorough"
 	$(RELEASE_INSTALL) dist/*.whl
 	build/release/bin/python -I tests/system/bare_wheel.py
+	$(RELEASE_INSTALL) pytest hypothesis
+	EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet \
+		'tests/structure/test_examples.py::test_examples_print_the_shown_output[pytest]'
 
 lock: | $(VENV)/python-is-new-enough
 	$(PIP) uv
@@ -92,7 +96,7 @@ $(VENV)/python-is-new-enough:
 	@touch $@
 
 $(VENV)/installed: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
-	$(PIP) --no-compile --editable '.[server,explorer]'
+	$(PIP) --no-compile --editable '.[server,explorer,testing]'
 	@touch $@
 
 $(VENV)/installed-dev: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
@@ -104,7 +108,7 @@ $(VENV)/installed-thorough: $(VENV)/installed-dev
 	@touch $@
 
 $(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
-	$(PIP) --editable '.[server,explorer,docs]'
+	$(PIP) --editable '.[server,explorer,testing,docs]'
 	@touch $(VENV)/installed $@
 
 clean:

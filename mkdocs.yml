@@ -57,6 +57,7 @@ nav:
       - Run a cluster: tutorials/run.md
       - Replicate a job queue: tutorials/job-queue.md
       - Judge a history: tutorials/judge.md
+      - Test your Raft with pytest: tutorials/pytest.md
       - The MIT Raft lab: tutorials/lab.md
   - Guides:
       - Model your protocol: guides/protocols.md

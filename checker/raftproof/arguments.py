@@ -34,6 +34,8 @@ ADVICE = {
     "Server": "a server class extends raftproof.kit.Server, and its constructor takes a Host",
     "Property": "create a property with a function such as always(name, predicate)",
     "Counterexample": "pass the attribute `counterexample` of a result whose verdict is 'violated'",
+    "RandomSchedule": "pass the argument that @given(schedules()) gives your test, or the result of script()",
+    "State": "the arguments are the state before the step, the message, the state after it, and the sent messages",
     "Deployment": "for example, pass Deployment({'east': ['a', 'b'], 'west': ['c']})",
 }
 """How to get a value of a class. The classes are given by name, because this module must not import them."""

@@ -14,6 +14,7 @@ Every run of pytest imports this module, so it imports the judges only when a te
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -172,6 +173,14 @@ def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
     if judgement.gaps or not judgement.is_accepted:
         unreported_gaps.append(str(judgement).partition("\n")[0])
     return judgement
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Switch off Hypothesis's deadline for a test that draws from the strategies of `raftproof.testing`."""
+    if "raftproof.testing" in sys.modules:  # other projects must not pay for the import
+        from raftproof.testing.settings import adjust_settings
+
+        adjust_settings(getattr(item, "function", None))
 
 
 @pytest.hookimpl(tryfirst=True)

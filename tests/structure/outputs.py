@@ -2,7 +2,9 @@
 
 import re
 
-MEASURED = re.compile(r"\b(took|peak memory|by Z3)\b.*|\d+\.\d+ s\b.*|(?<=states),? +\d+ s\b| +\d+\.\d{3}$")
+MEASURED = re.compile(
+    r"\b(took|peak memory|by Z3)\b.*|\d+\.\d+ s\b.*|(?<=states),? +\d+ s\b| +\d+\.\d{3}$| in \d+\.\d\ds\b.*"
+)
 
 FINAL_DURATION = re.compile(r"\s+\(\d+\.\d+\s+s\)$", re.MULTILINE)
 """The end of a verdict, such as "(9.8 s)". On a busy machine it is longer, and may wrap to the next line."""

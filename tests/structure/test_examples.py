@@ -3,6 +3,7 @@
 The output of a block is the next block of text below the same heading. A line "..." in it stands for any lines. A
 comment before a block may say that it is slow (executed when THOROUGH is set) or why it is not run. By default, only
 the quickest tutorials run, and `.ci/run` adds the README. A block marked "continues" runs after the last one.
+A block marked "file: NAME" is added to that file.
 """
 
 import contextlib
@@ -51,6 +52,9 @@ VOLATILE_NUMBER = re.compile(
 CONTINUED = "<continued>"
 CLUSTER_STOP_SECONDS = 60
 
+PYTHON = os.environ.get("EXAMPLES_PYTHON", sys.executable)
+"""`make release` runs a tutorial in an environment that has only the wheels."""
+
 
 def examples(path: Path) -> list[re.Match[str]]:
     """Return the blocks of a document that can be executed."""
@@ -58,10 +62,19 @@ def examples(path: Path) -> list[re.Match[str]]:
     return [block for block in found if not (block["note"] or "").startswith(("not run:", "tested in"))]
 
 
+def add_to_file(block: re.Match[str], directory: Path) -> bool:
+    """Append a block to the file that its note names, and return whether it names one."""
+    named = re.fullmatch("file: (.+)", block["note"] or "")
+    if named:
+        with (directory / named[1]).open("a", encoding="utf-8") as file:
+            file.write(block["code"])
+    return named is not None
+
+
 def test_only_examples_that_run_in_ci_show_volatile_numbers() -> None:
     """Anywhere else, the number would go stale unnoticed. Write "..." in its place."""
     in_ci = re.findall(r"test_examples_print_the_shown_output\\\[\{(.*)\}", (ROOT / ".ci/run").read_text("utf-8"))
-    checked = {*QUICK_DOCUMENTS, *in_ci[0].split(",")}
+    checked = {*QUICK_DOCUMENTS, *in_ci[0].split(","), "pytest"}  # `make release` runs that tutorial
     for path in DOCUMENTS:
         for block in examples(path):
             if "judge trace" in block["code"]:  # its step numbers are positions in a committed file
@@ -90,7 +103,7 @@ def test_examples_print_the_shown_output(
         ports: dict[str, str] = {}
         exports = program = ""
         for block in examples(path):
-            if block["note"] == "slow" and not THOROUGH:
+            if add_to_file(block, tmp_path) or (block["note"] == "slow" and not THOROUGH):
                 continue
             if block["note"] == "cluster":
                 if shutil.which("etcdctl") is None:
@@ -150,8 +163,8 @@ def execute(kind: str, code: str, directory: Path) -> str:
     """Return what a program or some commands print."""
     for line, instead in INSTEAD.items():
         code = re.sub(rf"^{re.escape(line)}\b.*$", instead, code, flags=re.MULTILINE)
-    command = [sys.executable, "-c", code] if kind == "python" else ["bash", "-c", code]
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    command = [PYTHON, "-c", code] if kind == "python" else ["bash", "-c", code]
+    path = f"{Path(PYTHON).parent}{os.pathsep}{os.environ['PATH']}"
     environment = os.environ | {"PATH": path, "COLUMNS": str(COLUMNS)}
     done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True)
     assert done.returncode == 0 or (done.returncode in (1, 3, 5) and FAILED.search(done.stdout)), (

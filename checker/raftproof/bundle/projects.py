@@ -25,11 +25,26 @@ class ProjectLanguage(NamedTuple):
     """A step of a GitHub workflow that installs the toolchain, unless the runner's default is suitable."""
     coverage: str = ""
     """How to point the coverage report at the user's library, if the language has that report."""
+    quick_tests: str = ""
+    """The section of the README about tests that run without the judge, if the template has any."""
 
     @property
     def judge(self) -> str:
         return f"raftproof judge adapter {self.judge_arguments}"
 
+
+PYTEST_SECTION = """\
+## Test it with pytest
+
+`test_adapter.py` tests the library in your own process, within seconds. A failure prints a short story and an
+`@example` to paste, and `pytest --pdb` stops where the library raises an exception.
+
+```sh
+pip install pytest hypothesis
+pytest
+```
+
+"""
 
 LANGUAGES = {
     "go": ProjectLanguage(
@@ -83,7 +98,8 @@ LANGUAGES = {
         build="pip install -r requirements.txt",
         judge_arguments='"python adapter.py" --coverage raft',
         coverage="replace `raft` in `--coverage raft` with your library's import name",
-        build_products="__pycache__/",
+        build_products="__pycache__/\n.hypothesis/",
+        quick_tests=PYTEST_SECTION,
     ),
 }
 """The languages, each under the name of its directory in adapters/templates."""

@@ -28,7 +28,7 @@ def adapter(
 
     The project comes with a tiny sample Raft, so you can build it and run the judge successfully before you change
     anything. The project also includes a kit that implements the adapter protocol, a sample CI job, and a README that
-    explains how to plug in your library.
+    explains how to plug in your library. A project in Python also includes quick tests for pytest.
 
     Examples:
       raftproof new adapter --language go my_adapter
@@ -38,9 +38,10 @@ def adapter(
     write_project(name, directory, known_name("style", style, STYLES))
     project = LANGUAGES[name]
     introduction = "\n".join(wrapped(f"To try it, you need {project.needs}:"))
+    quick_tests = "  pytest\n" if project.quick_tests else ""
     typer.echo(
         f"Wrote an adapter project to {directory}.\n{introduction}\n\n"
-        f"  cd {shlex.quote(str(directory))}\n  {project.build}\n  {project.judge} --only self-check\n\n"
+        f"  cd {shlex.quote(str(directory))}\n  {project.build}\n  {project.judge} --only self-check\n{quick_tests}\n"
         "README.md explains how to plug in your library."
     )
     if style == "steps" and name in STYLES["event-loop"]:

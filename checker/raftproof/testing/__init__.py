@@ -1,0 +1,39 @@
+"""Test a Raft that is written in Python with pytest and Hypothesis, in your own process.
+
+There are two kinds of test. docs/tutorials/pytest.md leads through both.
+
+- One handler: the strategy `deliveries` draws a state and a message, and `assert_allowed` checks your handler's step.
+- A cluster: the strategy `schedules` draws a run with faults, and `assert_follows_raft` runs your servers through it.
+
+Both ask the same oracle as `raftproof judge adapter`, and use its random runs and its shrinker.
+"""
+
+from importlib.util import find_spec
+
+from raftproof.errors import missing_extra
+
+if find_spec("hypothesis") is None:
+    raise missing_extra("raftproof.testing", "testing")
+
+from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, RequestVote, RequestVoteResponse
+from raftproof.testing.clusters import assert_follows_raft
+from raftproof.testing.handlers import assert_allowed
+from raftproof.testing.reached import deliveries
+from raftproof.testing.records import Delivery, Entry, State
+from raftproof.testing.runs import RandomSchedule, schedules, script
+
+__all__ = [
+    "AppendEntries",
+    "AppendEntriesResponse",
+    "Delivery",
+    "Entry",
+    "RandomSchedule",
+    "RequestVote",
+    "RequestVoteResponse",
+    "State",
+    "assert_allowed",
+    "assert_follows_raft",
+    "deliveries",
+    "schedules",
+    "script",
+]

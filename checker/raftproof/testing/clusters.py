@@ -1,0 +1,167 @@
+"""Test a whole cluster: run one schedule under the oracle, and tell the story of a failure."""
+
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from dataclasses import replace
+from functools import lru_cache
+from typing import Any, cast
+
+from hypothesis import currently_in_test_context
+from hypothesis.control import current_build_context
+
+from raftimpl.core.raft import Raft
+from raftproof.adapter.api import judgement_of_replay
+from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted
+from raftproof.adapter.findings.reproductions import (
+    deviation_symptoms,
+    explanation_of,
+    find_turning_point,
+    reproduction_of,
+    schedule_showing,
+    shrunk_reproduction,
+    violation_symptom,
+)
+from raftproof.adapter.protocol import AdapterError
+from raftproof.adapter.recovery import NEEDED_REQUESTS
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.arguments import checks_arguments
+from raftproof.findings.symptoms import REPLAY, Symptom
+from raftproof.kit import Cluster, Host, Server
+from raftproof.report.findings.adapters import shown_reproduction
+from raftproof.report.findings.text import story_block
+from raftproof.testing.reports import advice_row, example_lines, report_columns
+from raftproof.testing.runs import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
+
+Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
+
+MAX_SHRINKING_REQUESTS = 30_000
+"""Shrinking ends after this many inputs to the servers, which take some seconds."""
+
+ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
+"""The rows of a finding that count the runs of a whole suite, or name options of the command line."""
+
+
+@checks_arguments
+def assert_follows_raft(
+    server: Tested, schedule: RandomSchedule | WrittenSchedule, *, allow: Collection[str] = ()
+) -> None:
+    """Run a cluster of your servers through a schedule, in this process, and fail if the cluster does not follow Raft.
+
+    Every step must be allowed by the specification, keep the safety properties, and meet the duties. After the faults
+    of a random schedule, the cluster must recover. A failure shows the shrunk schedule as a story, names its cause, and
+    ends with an `@example` that repeats it.
+
+    Args:
+        server: Your subclass of `raftproof.kit.Server` or `raftproof.kit.EventLoopServer`, or a function that takes a
+            `Host` and returns such a server. `raftproof.Raft` or a subclass tests the reference with those rules.
+        schedule: A schedule from the strategy `schedules`, or from `script`.
+        allow: The names of the deviations and neglected duties to accept, as a failure prints them. A violated property
+            cannot be accepted.
+
+    Raises:
+        AssertionError: The cluster has violated a property, deviated from the specification, or stalled.
+        Exception: If your server raises an exception, that exception is raised again, with the story as a note. So
+            `pytest --pdb` stops in your code.
+        UsageError: An argument is invalid.
+
+    Examples:
+        >>> from raftproof.testing import script
+        >>> class QuorumOfOne(Raft):
+        ...     def quorum(self, voters):
+        ...         return 1
+        >>> assert_follows_raft(Raft, script("timeout 1; timeout 2"))
+        >>> assert_follows_raft(QuorumOfOne, script("timeout 1; timeout 2"))
+        Traceback (most recent call last):
+        AssertionError: Election Safety is violated
+        ...
+    """
+    __tracebackhide__ = True
+    allowed = entries_for(allow)
+    adapter = cluster_of(cast(Hashable, server))
+    adapter.error = None
+    try:
+        run = schedule.run(adapter)
+    except AdapterError as error:  # the run could not begin
+        raise adapter.error or error from None
+    symptom = next(symptoms_of(run, allowed), None)
+    if symptom is None:
+        adapter.close()
+        require_complete(run)
+        return
+    report = symptom.rule
+    if isinstance(schedule, WrittenSchedule):
+        report = story(run, symptom)
+    elif is_reported():
+        report = shrunk_story(adapter, run, symptom, schedule)
+    # The cluster is not closed, so that a debugger finds the servers as they were. The next run closes it.
+    if symptom.kind == "panic" and adapter.error is not None:
+        adapter.error.add_note(report)
+        raise adapter.error
+    raise AssertionError(report)
+
+
+@lru_cache(maxsize=1)
+def cluster_of(server: Any) -> Cluster:
+    """Return the cluster for all examples of a test. It is kept because measuring an event loop's timers is slow."""
+    if isinstance(server, Cluster):
+        return server
+    if isinstance(server, type) and issubclass(server, Raft):
+        return ReferenceAdapter(server, server.__name__)
+    return Cluster(getattr(server, "__name__", "your server"), server)
+
+
+def is_reported() -> bool:
+    """Return whether a failure of the present run will be printed. Hypothesis repeats the one that it prints."""
+    return not currently_in_test_context() or current_build_context().is_final
+
+
+def symptoms_of(run: FinishedRun, allowed: Sequence[BaselineEntry]) -> Iterator[Symptom]:
+    """Yield the run's violation if it has one, and then its deviations that are not allowed."""
+    if violation := violation_symptom(run):
+        yield violation
+    for symptom, _ in deviation_symptoms(run.cluster):
+        if symptom.deviation and not is_accepted(symptom.deviation, allowed):
+            yield symptom
+
+
+def require_complete(run: FinishedRun) -> None:
+    """Fail if a run found nothing only because it could not be checked, or because nothing happened in it."""
+    __tracebackhide__ = True
+    cluster = run.cluster
+    if cluster.abandoned_because:
+        raise AssertionError(f"the run could not be checked: {cluster.abandoned_because}")
+    for request in NEEDED_REQUESTS:
+        if request in cluster.unsupported:
+            raise AssertionError(f"the run could not be checked: the server does not support {request!r}")
+    if not cluster.executed:
+        raise AssertionError("the run could not be checked: none of its events was possible")
+
+
+def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
+    """Shrink a failed run, and return its story with a script that repeats it."""
+    error = adapter.error
+    plain = replay(adapter, run.schedule._replace(setup=run.cluster.setup._replace(seed=DEFAULT_SEED)))
+    found = reproduction_of(plain if schedule_showing(plain, symptom) else run, symptom, REPLAY)
+    found = shrunk_reproduction(adapter, found, MAX_SHRINKING_REQUESTS, must_stop=lambda: False)
+    example = as_script(adapter, found.saved.schedule)
+    # The story is told from the script itself, which shows that the script fails when it is pasted.
+    short_run = example.run(adapter)
+    # Hypothesis calls a test flaky if it raises an exception at another line than before.
+    is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
+    if is_alike and schedule_showing(short_run, symptom):
+        return "\n".join([story(short_run, symptom), *example_lines(repr(example))])
+    adapter.error = error
+    warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
+    return "\n".join([story(run, symptom), *warning, *example_lines(repr(schedule))])
+
+
+def story(run: FinishedRun, symptom: Symptom) -> str:
+    """Return a failure as `raftproof judge adapter` tells it. pytest itself shows the traceback of an exception."""
+    found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
+    shown = shown_reproduction(found, judgement_of_replay(run, ()))
+    shown = replace(shown, rows=[row for row in shown.rows if row.label not in ROWS_OF_A_SUITE], traceback=())
+    if symptom.kind == "deviation":
+        deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.rule)
+        rows = [*shown.rows, advice_row(symptom.rule, deviation.is_unsafe)]
+        shown = replace(shown, reason=explanation_of(deviation), rows=rows)
+    return "\n".join(story_block("", shown, [], report_columns()))

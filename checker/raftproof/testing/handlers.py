@@ -1,0 +1,174 @@
+"""Check one step of a message handler against the specification and the duties of Figure 2."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from inspect import getdoc
+from typing import Any, NamedTuple, cast
+
+import msgspec
+
+from raftproof.adapter.duties.catalogue import DUTIES
+from raftproof.adapter.findings.reproductions import explanation_of
+from raftproof.arguments import checks_arguments
+from raftproof.errors import UsageError
+from raftproof.oracle import steps as msg
+from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.trace.guards import allowed_guards
+from raftproof.oracle.trace.validator import TraceValidator
+from raftproof.report.findings.content import ReportRow
+from raftproof.report.findings.text import INDENT, row_lines
+from raftproof.testing.duties import STEP_DUTIES, HandledMessage
+from raftproof.testing.records import Delivery, Entry, Figure2Message, State, source_of
+from raftproof.testing.reports import advice_row, example_lines, report_columns
+from raftproof.wrapping import wrapped
+
+Sendable = msg.MessageBase | Mapping[str, Any]
+
+
+class Objection(NamedTuple):
+    """Why a step is wrong. `name` is what `allow` takes, and is empty for a violated property."""
+
+    title: str
+    reason: str
+    name: str = ""
+    is_unsafe: bool = False
+
+
+@checks_arguments
+def assert_allowed(
+    before: State,
+    message: Figure2Message,
+    after: State,
+    sent: Iterable[Sendable] | Sendable | None,
+    *,
+    allow: Collection[str] = (),
+) -> None:
+    """Fail unless Raft allows a server to handle a message in this way.
+
+    The step is not compared with the reference's step, because Raft leaves many choices open. For example, a server may
+    refuse a vote aloud or stay silent, and a new leader may append an entry or send heartbeats at once. Instead, the
+    specification must allow the step, and the step must do what Figure 2 of the paper requires.
+
+    Args:
+        before: The server's state when the message arrives, usually from the strategy `deliveries`.
+        message: The message that arrives.
+        after: The state that your handler has computed.
+        sent: The messages that your handler sends: a list, a single message, or None. A message may also be a dict as
+            `raftproof.kit.Server.describe` returns it, with the receiver under the key "to".
+        allow: The names of the deviations and neglected duties to accept, as a failure prints them.
+
+    Raises:
+        AssertionError: The step is wrong. The text says why, and ends with an `@example` that repeats the case.
+        UsageError: An argument is invalid.
+
+    Examples:
+        >>> voter = State("2", term=1, vote="3")
+        >>> request = msg.RequestVote(sender="1", to="2", term=1, last_index=0, last_term=0)
+        >>> assert_allowed(voter, request, voter, [])
+        >>> vote = msg.RequestVoteResponse(sender="2", to="1", term=1, granted=True)
+        >>> assert_allowed(voter, request, voter.replace(vote="1"), [vote])
+        Traceback (most recent call last):
+        AssertionError: One Vote per Term is violated
+        ...
+    """
+    __tracebackhide__ = True
+    step = checked_step(before, message, after, sent)
+    names = set(allow)
+    duties = STEP_DUTIES.keys() | DUTIES.keys()  # one list may serve the tests of the handler and of the cluster
+    allowed = allowed_guards(sorted(names - duties), other_names=duties) | names
+    objections = [objection for objection in objections_to(step) if objection.name not in allowed]
+    if objections:
+        raise AssertionError("\n".join(report_lines(step, objections)))
+
+
+def checked_step(
+    before: State, message: Figure2Message, after: State, sent: Iterable[Sendable] | Sendable | None
+) -> HandledMessage:
+    """Return the arguments of `assert_allowed` as one record. Raises UsageError if they do not describe a step."""
+    if (after.name, after.servers) != (before.name, before.servers):
+        raise UsageError("the two states differ in `name` or `servers`: expected the same server of the same cluster")
+    if message.sender not in before.peers:
+        raise UsageError(f"invalid sender {message.sender!r}: expected one of {', '.join(before.peers)}")
+    if before.role == "leader" and not set(before.peers) <= before.match.keys() & before.next.keys():
+        raise UsageError("invalid state before the step: expected a leader's `match` and `next` for each of its peers")
+    messages = [sent] if isinstance(sent, msg.MessageBase | Mapping) else sent or []
+    received = cast(Figure2Message, checked_message(message, message.sender))
+    return HandledMessage(before, received, after, [checked_message(each, before.name) for each in messages])
+
+
+def checked_message(message: Sendable, sender: str) -> msg.Message:
+    """Return a message whose fields have the types of the trace format, which its constructor does not check."""
+    try:
+        checked: msg.Message = msgspec.convert({"from": sender, **msgspec.to_builtins(message)}, msg.Message)
+    except (msgspec.ValidationError, TypeError) as error:
+        raise UsageError(f"invalid message {source_of(message)}: {error}") from None
+    return checked
+
+
+def objections_to(step: HandledMessage) -> Iterator[Objection]:
+    """Yield the property that a step violates, then the guards from which it deviates, then its neglected duties."""
+    before, message, after, sent = step
+    oracle = TraceValidator(msg.TraceHeader(msg.FORMAT, tuple(before.servers)))
+    log = None if after.log == before.log else msg.LogChange(0, traced_log(after))
+    traced = msg.TraceStep(before.name, "receive", traced_state(after), message, log, tuple(sent))
+    try:
+        violation = oracle.judge_step(traced_state(before), traced_log(before), traced)
+    except MalformedStepError as error:
+        raise UsageError(f"invalid step: server {error}") from None
+    if violation is not None:
+        yield Objection(f"{violation.rule} is violated", violation.reason)
+    for deviation in oracle.step_deviations:
+        title = f"{'unsafe' if deviation.is_unsafe else 'harmless'} deviation: {deviation.guard}"
+        yield Objection(title, explanation_of(deviation), deviation.guard, deviation.is_unsafe)
+    for name, is_met in STEP_DUTIES.items():
+        if not is_met(step):
+            yield Objection(f"neglected duty: {name}", getdoc(is_met) or "", name)
+
+
+def traced_state(state: State) -> msg.TraceState:
+    return msg.TraceState(
+        state.term,
+        state.vote,
+        state.role,
+        state.commit,
+        len(state.log),
+        match={peer: state.match.get(peer, 0) for peer in state.peers} if state.role == "leader" else None,
+        votes=frozenset(state.votes) if state.role == "candidate" else None,
+    )
+
+
+def traced_log(state: State) -> tuple[Entry, ...]:
+    """A trace may omit an entry's data. Here, the oracle must notice if a handler drops the data."""
+    return tuple(Entry(entry.term, entry.data or "") for entry in state.log)
+
+
+def report_lines(step: HandledMessage, objections: list[Objection]) -> Iterator[str]:
+    """Yield the first objection, which the others often follow from, and then the step."""
+    first = objections[0]
+    columns = report_columns()
+    yield first.title
+    yield from wrapped(first.reason, INDENT, columns=columns)
+    before, after = described(step.before), described(step.after)
+    changes = [f"{name} {value}" for name, value in after.items() if before.get(name) != value]
+    rows = [
+        ReportRow(f"server {step.before.name}", ", ".join(f"{name} {value}" for name, value in before.items())),
+        ReportRow("receives", f"{step.message.content_text()} from server {step.message.sender}"),
+        ReportRow("changes to", ", ".join(changes)) if changes else ReportRow("changes", "nothing"),
+        *(ReportRow("sends", f"{message.content_text()} to server {message.to}") for message in step.sent),
+        *([] if step.sent else [ReportRow("sends", "nothing")]),
+    ]
+    if first.name:
+        rows.append(advice_row(first.name, first.is_unsafe))
+    yield from row_lines(rows, columns)
+    yield from example_lines(repr(Delivery(step.before, step.message)))
+
+
+def described(state: State) -> dict[str, str]:
+    """Return the fields of a state that matter in its role, as text."""
+    fields = {"role": state.role, "term": state.term, "vote": state.vote or "none", "commit": state.commit}
+    fields["log"] = f"with terms {[entry.term for entry in state.log]}" if state.log else "empty"
+    if state.role == "candidate":
+        fields["votes"] = f"{msg.in_braces(frozenset(state.votes))} of {len(state.servers)} servers"
+    if state.role == "leader":
+        for name, indexes in (("match", state.match), ("next", state.next)):
+            fields[name] = "{" + ", ".join(f"{server}: {index}" for server, index in indexes.items()) + "}"
+    return {name: str(value) for name, value in fields.items()}

@@ -1,0 +1,220 @@
+"""A strategy for the states and messages that the reference implementation reaches in the judge's random runs.
+
+A message that was once sent may arrive at any later time, because the network may delay and repeat it. So each state of
+a server is paired with all messages that have been sent to that server so far.
+"""
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Sequence
+from contextlib import suppress
+from functools import cache
+from itertools import combinations
+from typing import cast, get_args
+
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.cluster import AdapterCluster, Executed
+from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.adapter.tapes.generator import TapeGenerator
+from raftproof.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.engine.simulation.scheduler import Rng
+from raftproof.errors import UsageError
+from raftproof.findings.budget import LimitReachedError
+from raftproof.model import Network
+from raftproof.oracle import steps as msg
+from raftproof.testing.records import Delivery, Entry, Figure2Message, Figure2Role, State
+from raftproof.testing.settings import without_deadline
+from raftproof.wording import listed
+
+FIGURE_2 = Capabilities("Figure 2", Network.DUPLICATING, frozenset({"batch"}))
+"""The runs use no feature beyond Figure 2. A limit on the entries in a message is only a choice of the leader."""
+
+RUNS = {3: 70, 4: 15, 5: 15}
+"""The number of runs for each cluster size. Some wrong quorums differ from a majority only for an even size."""
+
+MAX_ENTRIES = 8
+"""A run ends when a log gets longer, because long logs show no new situations and are harder to read."""
+
+
+def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:
+    """Return a Hypothesis strategy for a server's state together with a message that arrives in that state.
+
+    Our reference implementation has really reached each pair, in a cluster of 3, 4 or 5 servers with crashes and with
+    lost, repeated and reordered messages. So no example has to be discarded. Rare situations, such as a late
+    AppendEntries that ends within the log, are drawn as often as common ones. Use at least 1,000 examples.
+
+    Args:
+        *types: The message classes that your handler takes. By default, these are all four of Figure 2: `RequestVote`,
+            `RequestVoteResponse`, `AppendEntries` and `AppendEntriesResponse`.
+
+    Raises:
+        UsageError: An argument is none of those classes.
+
+    Examples:
+        >>> from hypothesis import find
+        >>> state, message = find(deliveries(msg.RequestVote), lambda delivery: delivery.state.role == "leader")
+        >>> state.role, message.to == state.name
+        ('leader', True)
+    """
+    known = get_args(Figure2Message)
+    for kind in types:
+        if kind not in known:
+            names = listed([each.__name__ for each in known], "or")
+            raise UsageError(f"invalid message type {kind!r}: expected {names} from raftproof.testing")
+
+    def by_situation() -> st.SearchStrategy[Delivery]:
+        groups = [group for group in reached_deliveries() if type(group[0].message) in (types or known)]
+        return st.sampled_from([st.sampled_from(group) for group in groups]).flatmap(lambda group: group)
+
+    # The runs take a few seconds, so they wait until a test needs them.
+    return without_deadline(st.deferred(by_situation), is_worth_shrinking=True)
+
+
+@cache
+def reached_deliveries() -> list[list[Delivery]]:
+    """Return the deliveries of each situation. Small ones come first, because Hypothesis shrinks towards the front."""
+    runs = (ReferenceRun(servers, seed) for servers, count in RUNS.items() for seed in range(count))
+    reached = [delivery for run in runs for delivery in run.play()]
+    groups = defaultdict(list)
+    for delivery in sorted(reached, key=size_of):
+        groups[situation_of(*delivery)].append(delivery)
+    return list(groups.values())
+
+
+class ReferenceRun:
+    """Plays one random tape on the reference, and collects the deliveries that were possible at some time."""
+
+    def __init__(self, servers: int, seed: int) -> None:
+        self._tape, _ = TapeGenerator(FIGURE_2, ClusterSetup(), servers, Rng(seed)).write(None)
+        self._adapter = ReferenceAdapter()
+        self._cluster = AdapterCluster(self._adapter, self._tape.setup, "nothing")
+        self._states = {name: State(name, self._cluster.servers) for name in self._cluster.servers}
+        self._inboxes: dict[str, list[Figure2Message]] = defaultdict(list)
+        self._deliveries: list[Delivery] = []
+
+    def play(self) -> list[Delivery]:
+        with suppress(LimitReachedError):
+            TapeInterpreter(self._cluster, self._note_event).play(self._tape)
+        return self._deliveries
+
+    def _note_event(self, executed: Executed) -> None:
+        name = executed.event.server
+        if self._cluster.states[name].last > MAX_ENTRIES:
+            raise LimitReachedError
+        if name not in self._cluster.crashed and (state := self._state_after(executed)) != self._states[name]:
+            self._states[name] = state
+            self._deliveries += [Delivery(state, message) for message in self._inboxes[name]]
+        for message in sent_in(executed):
+            if message not in self._inboxes[message.to]:
+                self._inboxes[message.to].append(message)
+                self._deliveries.append(Delivery(self._states[message.to], message))
+
+    def _state_after(self, executed: Executed) -> State:
+        name, servers = executed.event.server, self._cluster.servers
+        before, reported = self._states[name], self._cluster.states[name]
+        # The reference forgets its votes when a campaign ends, but most implementations keep them until the next one.
+        votes = set(before.votes) if before.term == reported.term and executed.event.do != "restart" else set()
+        if before.role == "candidate" and reported.role == "leader" and executed.message:
+            votes.add(executed.message.sender)
+        server = self._adapter.members[name].server
+        assert isinstance(server, ReferenceServer)  # a trace does not report nextIndex
+        next_indexes = zip(servers, server.server.next_index, strict=False)
+        return State(
+            name,
+            servers,
+            reported.term,
+            reported.vote,
+            cast(Figure2Role, reported.role),
+            with_data(self._cluster.logs[name], 0),
+            reported.commit,
+            reported.votes or votes,
+            reported.match or {},
+            {peer: index for peer, index in next_indexes if peer != name},
+        )
+
+
+def sent_in(executed: Executed) -> Iterator[Figure2Message]:
+    for step in executed.steps:
+        for message in step.sends:
+            if isinstance(message, msg.AppendEntries):
+                yield replace(message, id=None, entries=with_data(message.entries, message.prev_index))
+            elif isinstance(message, Figure2Message):
+                yield replace(message, id=None)
+
+
+def with_data(entries: Sequence[Entry], previous_index: int) -> tuple[Entry, ...]:
+    """Give each entry a short command that shows where it belongs: "b3" is the entry of term 2 at index 3."""
+    return tuple(
+        Entry(entry.term, f"{chr(ord('a') + (entry.term - 1) % 26)}{index}")
+        for index, entry in enumerate(entries, previous_index + 1)
+    )
+
+
+def size_of(delivery: Delivery) -> int:
+    state, message = delivery
+    return len(state.servers) + len(state.log) + len(getattr(message, "entries", ())) + max(state.term, message.term)
+
+
+# Situations. They only decide how often a delivery is drawn.
+
+
+def situation_of(state: State, message: Figure2Message) -> Hashable:
+    """Return the outcomes of the comparisons that a handler may make, so that each combination is equally likely."""
+    match message:
+        case msg.RequestVote():
+            details = compare_candidate(state, message)
+        case msg.RequestVoteResponse():
+            quorum = order(2 * len({*state.votes, message.sender}), len(state.servers))
+            details = (
+                message.granted,
+                quorum,
+                message.sender in state.votes,
+                state.role == "candidate" and not state.log,
+            )
+        case msg.AppendEntries():
+            details = message.term >= state.term and compare_entries(state, message)
+        case msg.AppendEntriesResponse():
+            details = message.success, state.role == "leader" and compare_progress(state, message)
+    return type(message), order(message.term, state.term), state.role, details
+
+
+def order(*numbers: int) -> tuple[int, ...]:
+    """Return how each pair of some numbers compares."""
+    return tuple((first > second) - (first < second) for first, second in combinations(numbers, 2))
+
+
+def compare_candidate(voter: State, request: msg.RequestVote) -> Hashable:
+    last_term, last_index = voter.term_at(len(voter.log)), len(voter.log)
+    if request.term > voter.term or (request.term == voter.term and voter.vote is None):
+        return order(request.last_term, last_term), order(request.last_index, last_index)
+    is_up_to_date = (request.last_term, request.last_index) >= (last_term, last_index)
+    return is_up_to_date, voter.vote is None, voter.vote == request.sender
+
+
+def compare_entries(state: State, request: msg.AppendEntries) -> Hashable:
+    last = len(state.log)
+    if state.term_at(request.prev_index) != request.prev_term:
+        return order(request.prev_index, last), bool(request.entries)
+    overlap = zip(request.entries, state.log[request.prev_index :], strict=False)
+    terms = frozenset(order(sent.term, stored.term) for sent, stored in overlap)
+    end = request.prev_index + len(request.entries)
+    if state.role != "follower" or request.term > state.term:
+        return terms - {order(0, 0)}, order(end, last)
+    return terms, order(end, last, request.commit, state.commit)
+
+
+def compare_progress(leader: State, response: msg.AppendEntriesResponse) -> Hashable:
+    match, next_index = leader.match[response.sender], leader.next[response.sender]
+    if response.term != leader.term:
+        return response.index > match
+    if not response.success:
+        return order(next_index - 1, match, len(leader.log), 0)
+    if response.index <= match:
+        return order(response.index, match, next_index - 1)
+    copies = 2 + sum(index >= response.index for index in leader.match.values())
+    is_own_entry = leader.term_at(response.index) == leader.term
+    indexes = order(response.index, leader.commit + 1, len(leader.log))
+    return order(2 * copies, len(leader.servers)), is_own_entry, indexes

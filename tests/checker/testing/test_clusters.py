@@ -1,0 +1,169 @@
+"""`schedules` and `assert_follows_raft`: correct servers pass, and wrong ones fail with a script that fails again."""
+
+import re
+import traceback
+from collections.abc import Iterable
+from itertools import count
+from typing import ClassVar
+
+import pytest
+
+from raftimpl.core.raft import Raft
+from raftproof import UsageError
+from raftproof.raft.mutants import MUTANTS
+from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
+from tests.checker.testing.planted import CLUSTER_BUGS, EVENT_LOOP_BUGS, template_server
+from tests.checker.testing.test_handlers import pasted
+from tests.conftest import cases
+from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by
+from tests.support.marks import thorough_except
+from tests.support.seeds import SEED_OFFSET
+
+TEMPLATE = template_server("python")
+
+CORRECT = {"python": TEMPLATE, "python_event_loop": template_server("python_event_loop"), "reference": Raft}
+
+FAULTY = {
+    **{bug: template_server("python", edit) for bug, edit in CLUSTER_BUGS.items()},
+    **{f"event loop {bug}": template_server("python_event_loop", edit) for bug, edit in EVENT_LOOP_BUGS.items()},
+}
+
+
+def report_of(server, schedule, **options) -> str | None:
+    try:
+        assert_follows_raft(server, schedule, **options)
+    except (AssertionError, IndexError) as error:
+        return "".join(traceback.format_exception_only(error))
+    return None
+
+
+def first_report(server, examples: int = 100) -> str | None:
+    seeds = range(1000 * SEED_OFFSET, 1000 * SEED_OFFSET + examples)
+    return next(filter(None, (report_of(server, RandomSchedule(seed)) for seed in seeds)), None)
+
+
+@pytest.mark.parametrize("name", CORRECT)
+def test_a_correct_raft_passes(name: str) -> None:
+    assert first_report(CORRECT[name], cases(1000, part=200)) is None
+
+
+@pytest.mark.parametrize(
+    "bug", thorough_except(FAULTY, "does not save its vote", "does nothing", "event loop reads beyond its log")
+)
+def test_a_bug_is_found_and_its_script_fails_again(bug: str) -> None:
+    report = first_report(FAULTY[bug])
+    assert report is not None
+    example = pasted(report)
+    assert report.startswith(report_of(FAULTY[bug], example) or "it passes")
+    assert report_of(CORRECT["python_event_loop" if "event loop" in bug else "python"], example) is None
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", mutants_detected_by(ADAPTER_JUDGE))
+def test_the_script_of_a_mutant_fails_again(name: str) -> None:
+    """Scripts of the reference contain every kind of event and option."""
+    if report := first_report(MUTANTS[name].variant, examples=20):
+        assert report.startswith(report_of(MUTANTS[name].variant, pasted(report)) or "it passes")
+
+
+def test_a_failure_names_its_cause_and_no_option_of_the_command_line() -> None:
+    report = report_of(FAULTY["does not save its vote"], script("timeout 1; RequestVote 1->2; crash 2; restart 2"))
+    assert report is not None
+    assert "One Vote per Term is violated" in report
+    assert re.search(r"cause +Restart.vote", report)
+    assert "4. server 2 restarts" in report
+    assert "--" not in report
+
+
+def test_a_deviation_can_be_allowed_but_a_violation_cannot() -> None:
+    server = FAULTY["counts old responses"]
+    late_vote = "timeout 1; RequestVote 1->2; timeout 1; RequestVoteResponse 2->1"
+    assert "unsafe deviation: lead-without-a-quorum" in (report_of(server, script(late_vote)) or "")
+    assert report_of(server, script(late_vote), allow=["lead-without-a-quorum"]) is None
+    second_leader = script(f"{late_vote}; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2")
+    assert "Election Safety" in (report_of(server, second_leader, allow=["lead-without-a-quorum"]) or "")
+
+
+def test_an_exception_is_raised_again_with_the_server_intact() -> None:
+    with pytest.raises(IndexError) as raised:
+        any(assert_follows_raft(FAULTY["reads beyond its log"], RandomSchedule(seed, 3)) for seed in range(100))
+    frames = {frame.name: frame for frame in reversed(raised.traceback)}
+    assert raised.traceback[-1].name == "term_at"
+    assert len(frames["receive"].locals["self"].raft.log) < raised.traceback[-1].locals["index"]
+    assert "@example(script(" in raised.value.__notes__[0]
+
+
+def test_a_server_that_cannot_start_raises_its_own_exception() -> None:
+    class Unfinished(TEMPLATE):
+        def start(self) -> None:
+            raise NotImplementedError
+
+    with pytest.raises(NotImplementedError):
+        assert_follows_raft(Unfinished, RandomSchedule(0))
+
+
+def test_a_run_in_which_nothing_could_happen_does_not_pass() -> None:
+    class Passive(TEMPLATE):
+        unsupported: ClassVar = {"timeout": "it has no elections"}
+
+    assert "does not support 'timeout'" in (first_report(Passive, examples=3) or "")
+    assert "none of its events was possible" in (report_of(TEMPLATE, script("RequestVote 1->2")) or "")
+
+
+def test_a_failure_that_does_not_repeat_is_still_reported() -> None:
+    timeouts = count()
+
+    class FailsOnce(TEMPLATE):
+        def timeout(self) -> None:
+            assert next(timeouts), "only the first time"
+            super().timeout()
+
+    assert "Is the server deterministic?" in (first_report(FailsOnce, examples=3) or "")
+
+
+def delivered_terms(text: str) -> Iterable[int]:
+    terms = []
+
+    class Recording(TEMPLATE):
+        def receive(self, sender: str, message) -> None:
+            terms.append(message.term)
+
+    assert_follows_raft(Recording, script(text), allow=["grant-a-free-vote"])
+    return terms
+
+
+def test_a_script_delivers_the_newest_waiting_message_unless_it_names_the_sending_event() -> None:
+    assert delivered_terms("timeout 1; timeout 1; RequestVote 1->2; RequestVote 1 -> 2; RequestVote 1->2") == [2, 1]
+    assert delivered_terms("timeout 1\ntimeout 1\nRequestVote 1->2 sent=1\nRequestVote 1->2 sent=1") == [1, 1]
+
+
+@pytest.mark.parametrize(
+    ("call", "expected"),
+    [
+        (lambda: schedules(servers=0), "expected 1 to 9"),
+        (lambda: schedules("3"), "an integer"),
+        (lambda: script(["timeout 1"]), "a string"),
+        (lambda: script(" ; "), "empty"),
+        (lambda: script("timeout 1; timout 2"), "event 2 of the script, 'timout 2': unknown event 'timout': did you"),
+        (lambda: script("timeout 4"), "unknown server 4: expected 1 to 3"),
+        (lambda: script("timeout 1->2"), '"timeout 1"'),
+        (lambda: script("RequestVote 2"), '"RequestVote 1->2"'),
+        (lambda: script("RequestVote 1->2 sent=1"), "an earlier event"),
+        (lambda: script("timeout 1 crash_after=soon"), "expected fields such as"),
+        (lambda: script("timeout 1 colour=1"), "unknown field `colour`"),
+        (lambda: script("transfer 1"), "the field member"),
+        (lambda: script("recover; timeout 1"), 'no event after "recover"'),
+        (lambda: script("recover without 7"), "unknown server 7"),
+        (lambda: script("timeout 1", prevote=True), "the settings are pre_vote"),
+        (lambda: assert_follows_raft(TEMPLATE, schedules()), "@given"),
+        (lambda: assert_follows_raft(RandomSchedule(0), TEMPLATE), "invalid server"),
+        (lambda: assert_follows_raft("python adapter.py", RandomSchedule(0)), "raftproof.kit.Server"),
+        (lambda: assert_follows_raft(dict, RandomSchedule(0)), "raftproof.kit.Server"),
+        (lambda: assert_follows_raft([], RandomSchedule(0)), "raftproof.kit.Server"),
+        (lambda: assert_follows_raft(lambda host: None, RandomSchedule(0)), "raftproof.kit.Server"),
+        (lambda: assert_follows_raft(TEMPLATE, RandomSchedule(0), allow=["nothing"]), "unknown guard"),
+    ],
+)
+def test_a_wrong_argument_is_explained(call, expected: str) -> None:
+    with pytest.raises(UsageError, match=re.escape(expected)):
+        call()

@@ -1,0 +1,105 @@
+"""`raftproof.testing` as users meet it: in a run of pytest, in their own folder and with Hypothesis's defaults."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+from raftproof.bundle.projects import write_project
+from raftproof.testing import deliveries, schedules
+from tests.checker.testing.planted import CLUSTER_BUGS
+from tests.conftest import ROOT
+from tests.structure.test_examples import BLOCK, add_to_file, examples
+
+WITH_DEADLINE = settings(deadline=1, phases=Phase, max_examples=1)
+
+
+@WITH_DEADLINE
+@given(schedules())
+def test_a_cluster_test_has_no_deadline_and_does_not_shrink_its_seed(schedule: object) -> None:
+    assert settings().deadline is None
+    assert set(Phase) - set(settings().phases) == {Phase.shrink, Phase.explain}
+
+
+@WITH_DEADLINE
+@given(schedule=schedules(), option=st.booleans())
+def test_the_other_arguments_of_a_cluster_test_are_still_shrunk(schedule: object, option: bool) -> None:
+    assert settings().deadline is None
+    assert Phase.shrink in settings().phases
+
+
+class TestInAClass:
+    @WITH_DEADLINE
+    @given(deliveries())
+    def test_a_handler_test_has_no_deadline(self, delivery: object) -> None:
+        assert settings().deadline is None
+        assert set(Phase) - set(settings().phases) == {Phase.explain}
+
+
+@settings(deadline=3_600_000, max_examples=1)
+@given(st.none())
+def test_other_tests_keep_their_settings(nothing: None) -> None:
+    assert settings().deadline is not None
+
+
+def run_pytest(folder: Path, *arguments: str, input: str = "") -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "pytest", "-q", "--tb=short", *arguments]
+    environment = {name: value for name, value in os.environ.items() if name not in ("CI", "GITHUB_ACTIONS")}
+    return subprocess.run(command, cwd=folder, env=environment, input=input, capture_output=True, text=True)
+
+
+def plant(folder: Path, bug: str) -> None:
+    (folder / "raft.py").write_text((folder / "raft.py").read_text().replace(*CLUSTER_BUGS[bug]))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("style", ["steps", "event-loop"])
+def test_the_tests_of_a_new_project_pass_1000_examples(style: str, tmp_path: Path) -> None:
+    write_project("python", tmp_path, style)
+    profile = "settings.register_profile('long', max_examples=1000)\nsettings.load_profile('long')"
+    (tmp_path / "conftest.py").write_text(f"from hypothesis import settings\n{profile}\n")
+    done = run_pytest(tmp_path, "--hypothesis-show-statistics", "-W", "error")
+    assert done.returncode == 0, done.stdout
+    assert "1000 passing" in done.stdout
+
+
+@pytest.mark.thorough
+def test_a_failure_is_remembered_and_its_printed_examples_fail_when_pasted(tmp_path: Path) -> None:
+    write_project("python", tmp_path)
+    plant(tmp_path, "commits entries of old terms")
+    first = run_pytest(tmp_path).stdout
+    assert "2 failed" in first
+    assert run_pytest(tmp_path, "--hypothesis-show-statistics").stdout.count("during reuse phase") == 2
+
+    test = (tmp_path / "test_adapter.py").read_text()
+    for line in re.findall(r"^E +(@example\(.*)$", first, re.MULTILINE):
+        marker = "@given(schedules" if "script(" in line else "@settings("
+        test = test.replace(marker, f"{line}\n{marker}")
+    (tmp_path / "test_adapter.py").write_text(test)
+    profile = "settings.register_profile('pasted', phases=['explicit'])\nsettings.load_profile('pasted')"
+    (tmp_path / "conftest.py").write_text(f"from hypothesis import settings\n{profile}\n")
+    assert "2 failed" in run_pytest(tmp_path).stdout
+
+
+@pytest.mark.thorough
+def test_the_debugger_stops_in_the_library_and_coverage_sees_it(tmp_path: Path) -> None:
+    write_project("python", tmp_path)
+    assert re.search(r"raft.py .* 100%", run_pytest(tmp_path, "-k", "cluster", "--cov", "raft").stdout)
+    plant(tmp_path, "reads beyond its log")
+    done = run_pytest(tmp_path, "-k", "cluster", "--pdb", input="p 'beyond:', index > len(self.log)\nq\n")
+    assert "('beyond:', True)" in done.stdout
+
+
+@pytest.mark.thorough
+def test_the_example_of_the_readme_passes_on_the_raft_of_the_tutorial(tmp_path: Path) -> None:
+    for block in examples(ROOT / "docs/tutorials/pytest.md"):
+        add_to_file(block, tmp_path)
+    readme = BLOCK.finditer((ROOT / "README.md").read_text(encoding="utf-8"))
+    [code] = [block["code"] for block in readme if "raftproof.testing" in block["code"]]
+    (tmp_path / "test_readme.py").write_text(code)
+    assert "2 passed" in run_pytest(tmp_path, "test_readme.py").stdout
