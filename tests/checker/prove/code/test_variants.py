@@ -54,6 +54,7 @@ def test_the_whole_proof_with_flexible_quorums() -> None:
         ("n // 2 + 1 if n < 10 else n", "n // 2 + 1 if n < 10 else 1", True, "proved"),
         ("n // 2 + 2", "n // 2 + 2", False, "proved"),
         ("n", "min(n, 2)", False, "proved"),
+        ("ceil((N+1)/2)", "int(n/2) + 1", False, "proved"),
         ("n", "1", False, "deviates"),
     ],
 )
