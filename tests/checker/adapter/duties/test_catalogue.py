@@ -25,7 +25,8 @@ def test_no_duty_has_the_name_of_a_guard() -> None:
 
 
 def test_the_page_lists_each_duty_and_each_law() -> None:
-    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in PAGE.splitlines() if re.match(r"\| `", line)]
+    lines = PAGE.partition("## The duties of a single step")[0].splitlines()
+    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines if re.match(r"\| `", line)]
     expected = []
     for name, duty in DUTIES.items():
         applies = "if promised" if duty.is_optional else f"`{duty.needs}`" if duty.needs else "always"

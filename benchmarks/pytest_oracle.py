@@ -1,0 +1,108 @@
+"""Measure `raftproof.testing`: which planted bugs Hypothesis finds, and what a passing test costs.
+
+Each bug is tried with several seeds. The costs are CPU time of whole processes, relative to `raftproof demo`.
+
+    python -m benchmarks.pytest_oracle [--seeds 3]
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+import traceback
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from hypothesis import Phase, given, seed, settings
+from hypothesis.strategies import SearchStrategy
+
+from raftproof.bundle.projects import write_project
+from raftproof.raft import MUTANTS
+from raftproof.testing import Delivery, assert_allowed, assert_follows_raft, deliveries, schedules
+from tests.checker.testing.planted import HANDLER_BUGS, handler
+
+PLAIN_MUTANTS = (
+    "vote-for-whoever-asks-first", "compare-index-only", "compare-term-only", "step-down-clears-vote",
+    "count-old-votes", "half-rounded-down", "half-rounded-up", "never-persist-vote", "forget-log", "commit-old-terms",
+    "truncate-always", "heartbeat-truncates", "overwrite-uncommitted", "no-consistency-check", "count-old-refusals",
+    "commit-beyond-match", "commit-goes-back",
+)  # fmt: skip
+"""The mutants that violate safety with nothing but elections, writes and crashes."""
+
+SHORT_STORY = 30
+
+
+def find_failure(check: Callable[..., None], strategy: SearchStrategy[object], examples: int, number: int) -> str:
+    """Run a Hypothesis test with the seed `number`, and return the text of its failure, or "" if it passes."""
+
+    @seed(number)
+    @settings(max_examples=examples, deadline=None, database=None, phases=[Phase.generate], report_multiple_bugs=False)
+    @given(strategy)
+    def test(example: object) -> None:
+        check(example)
+
+    try:
+        test()
+    except Exception as error:
+        return "".join(traceback.format_exception_only(error))
+    return ""
+
+
+def measure_mutants(seeds: int) -> None:
+    lengths = []
+    for name in PLAIN_MUTANTS:
+        check = partial(assert_follows_raft, MUTANTS[name].variant)
+        reports = [find_failure(check, schedules(servers=3), 100, number) for number in range(seeds)]
+        events = [report.partition("@example(")[2].count(";") + 1 for report in reports if report]
+        print(f"{name}: found with {len(events)} of {seeds} seeds; events: {events}", flush=True)
+        lengths += events
+    short = sum(length <= SHORT_STORY for length in lengths)
+    print(f"Mutants: {len(lengths)} of {seeds * len(PLAIN_MUTANTS)} tests failed, {short} with a short story.\n")
+
+
+def check_handler(bug: str, delivery: Delivery) -> None:
+    assert_allowed(*delivery, *handler(HANDLER_BUGS[bug])(*delivery))
+
+
+def measure_handler_bugs(seeds: int) -> None:
+    missed = [
+        bug
+        for bug in HANDLER_BUGS
+        for number in range(seeds)
+        if not find_failure(partial(check_handler, bug), deliveries(), 1000, number)
+    ]
+    total = seeds * len(HANDLER_BUGS)
+    print(f"Handlers: {total - len(missed)} of {total} tests failed. Missed: {', '.join(missed)}\n")
+
+
+def cpu_seconds(folder: Path, *arguments: str) -> float:
+    before = os.times()
+    subprocess.run([sys.executable, "-m", *arguments], cwd=folder, check=True, capture_output=True)
+    after = os.times()
+    return after.children_user + after.children_system - before.children_user - before.children_system
+
+
+def measure_costs(folder: Path) -> None:
+    demo = cpu_seconds(folder, "raftproof", "demo")
+    print(f"raftproof demo: {demo:.1f} s")
+    for style, tests in {"steps": ("handler", "cluster"), "event-loop": ("cluster",)}.items():
+        write_project("python", folder / style, style)
+        for test in tests:
+            seconds = cpu_seconds(folder / style, "pytest", "-k", test)
+            print(f"the {test} test of the template {style}: {seconds:.1f} s, {seconds / demo:.2f} of the demo")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seeds", type=int, default=3, help="the number of tests for each bug")
+    seeds = parser.parse_args().seeds
+    measure_mutants(seeds)
+    measure_handler_bugs(seeds)
+    with TemporaryDirectory() as folder:
+        measure_costs(Path(folder))
+
+
+if __name__ == "__main__":
+    main()
