@@ -10,6 +10,8 @@ from raftproof.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 
 LOG_LEGEND = "log entries are shown as term:command"
 
+SEE_THE_PAGE = ", which the page of --save shows"
+
 DETAIL_INDENT = " " * 7
 
 
@@ -88,7 +90,7 @@ def story_lines(narration: Narration, max_steps: int, columns: int, is_brief: bo
         if position - 1 not in shown:
             continue
         if (number := narration.skipped + position) > previous + 1:
-            yield f"     ... {counted(number - previous - 1, 'step')}, which the page of --save shows"
+            yield f"     ... {counted(number - previous - 1, 'step')}{SEE_THE_PAGE}"
         previous = number
         yield from wrapped(step.heading and f"{step.heading}:", "  ", columns=columns)
         yield from _lines_of_step(narration, position, bool(step.notes) and not is_brief, columns)

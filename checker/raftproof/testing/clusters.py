@@ -29,6 +29,7 @@ from raftproof.findings.symptoms import REPLAY, Symptom
 from raftproof.kit import Cluster, Host, Server
 from raftproof.report.findings.adapters import shown_reproduction
 from raftproof.report.findings.text import story_block
+from raftproof.report.steps_text import SEE_THE_PAGE
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 from raftproof.testing.runs import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
 
@@ -36,6 +37,9 @@ Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 
 MAX_SHRINKING_REQUESTS = 30_000
 """Shrinking ends after this many inputs to the servers, which take some seconds."""
+
+RUNS_WITHOUT_TICKS = 50
+"""After a failure in a run with ticks, this many runs without ticks look for the same symptom."""
 
 ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
 """The rows of a finding that count the runs of a whole suite, or name options of the command line."""
@@ -140,8 +144,7 @@ def require_complete(run: FinishedRun) -> None:
 def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
     """Shrink a failed run, and return its story with a script that repeats it."""
     error = adapter.error
-    plain = replay(adapter, run.schedule._replace(setup=run.cluster.setup._replace(seed=DEFAULT_SEED)))
-    found = reproduction_of(plain if schedule_showing(plain, symptom) else run, symptom, REPLAY)
+    found = reproduction_of(plainest_run(adapter, run, symptom, schedule), symptom, REPLAY)
     found = shrunk_reproduction(adapter, found, MAX_SHRINKING_REQUESTS, must_stop=lambda: False)
     example = as_script(adapter, found.saved.schedule)
     # The story is told from the script itself, which shows that the script fails when it is pasted.
@@ -155,6 +158,19 @@ def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
     return "\n".join([story(run, symptom), *warning, *example_lines(repr(schedule))])
 
 
+def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> FinishedRun:
+    """Return a run with the same symptom that is a better start for shrinking, or else `run` itself.
+
+    A run with ticks shrinks badly, because few ticks can be removed. But most bugs do not depend on time.
+    """
+    if run.cluster.setup.options.ticks:
+        seeds = range(schedule.seed, schedule.seed + RUNS_WITHOUT_TICKS)
+        others = (replace(schedule, seed=seed).run(adapter, may_tick=False) for seed in seeds)
+        run = next((other for other in others if schedule_showing(other, symptom)), run)
+    with_default_seed = replay(adapter, run.schedule._replace(setup=run.cluster.setup._replace(seed=DEFAULT_SEED)))
+    return with_default_seed if schedule_showing(with_default_seed, symptom) else run
+
+
 def story(run: FinishedRun, symptom: Symptom) -> str:
     """Return a failure as `raftproof judge adapter` tells it. pytest itself shows the traceback of an exception."""
     found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
@@ -164,4 +180,4 @@ def story(run: FinishedRun, symptom: Symptom) -> str:
         deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.rule)
         rows = [*shown.rows, advice_row(symptom.rule, deviation.is_unsafe)]
         shown = replace(shown, reason=explanation_of(deviation), rows=rows)
-    return "\n".join(story_block("", shown, [], report_columns()))
+    return "\n".join(line.removesuffix(SEE_THE_PAGE) for line in story_block("", shown, [], report_columns()))

@@ -47,11 +47,11 @@ class RandomSchedule:
     seed: int
     servers: int | None = None
 
-    def run(self, adapter: Adapter) -> FinishedRun:
+    def run(self, adapter: Adapter, may_tick: bool = True) -> FinishedRun:
         """Play the schedule, and then let the cluster recover. The run ends early at a violation."""
         rng = Rng(self.seed)
         capabilities = capabilities_of(adapter, ClusterSetup().resized(self.servers or 3))
-        options = ClusterOptions(ticks="tick" in capabilities.can and rng.chance(TICKS_CHANCE))
+        options = ClusterOptions(ticks=may_tick and "tick" in capabilities.can and rng.chance(TICKS_CHANCE))
         tape, _ = TapeGenerator(capabilities, ClusterSetup(options=options), self.servers, rng).write(None)
         cluster = AdapterCluster(adapter, tape.setup)
         with suppress(*END_OF_RUN):

@@ -10,6 +10,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftproof import UsageError
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.raft.mutants import MUTANTS
 from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
 from tests.checker.testing.planted import CLUSTER_BUGS, EVENT_LOOP_BUGS, template_server
@@ -64,6 +65,14 @@ def test_the_script_of_a_mutant_fails_again(name: str) -> None:
     """Scripts of the reference contain every kind of event and option."""
     if report := first_report(MUTANTS[name].variant, examples=20):
         assert report.startswith(report_of(MUTANTS[name].variant, pasted(report)) or "it passes")
+
+
+def test_a_failure_in_a_run_with_ticks_is_told_without_them_if_time_does_not_matter() -> None:
+    rules = MUTANTS["never-persist-vote"].variant
+    seeds = (RandomSchedule(seed, 3) for seed in count())
+    runs = ((schedule, schedule.run(ReferenceAdapter(rules)).cluster) for schedule in seeds)
+    with_ticks = next(schedule for schedule, run in runs if run.setup.options.ticks and run.violation)
+    assert "tick" not in repr(pasted(report_of(rules, with_ticks) or ""))
 
 
 def test_a_failure_names_its_cause_and_no_option_of_the_command_line() -> None:
