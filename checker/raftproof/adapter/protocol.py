@@ -279,13 +279,23 @@ def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse
     """Send a request; return the response. Raises StoppedError, and AdapterError for an invalid response."""
     said = adapter.ask(request)
     try:
-        response = msgspec.convert(said, AdapterResponse)
+        response = parse_response(said)
         fault = fault_of(response, request)
-    except (msgspec.ValidationError, RecursionError) as error:
+    except (msgspec.ValidationError, TypeError, RecursionError) as error:
         fault = str(error)
     if fault:
-        raise AdapterError(f"{adapter.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
+        raise AdapterError(
+            f"{adapter.name}: invalid response to {shown(request)}: {fault}. The response: {shown(said)}"
+        )
     return response
+
+
+def parse_response(said: Any) -> AdapterResponse:
+    try:
+        return msgspec.convert(said, AdapterResponse)
+    except msgspec.ValidationError:
+        # A server in this process may return enums or dataclasses, which JSON would have turned into plain values.
+        return msgspec.convert(msgspec.to_builtins(said), AdapterResponse)
 
 
 def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:

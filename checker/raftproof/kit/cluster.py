@@ -1,5 +1,6 @@
 """Implement the adapter protocol for a whole cluster: begin runs, route requests, and report failures."""
 
+import random
 import sys
 from collections.abc import Callable, Mapping
 from functools import cached_property
@@ -34,7 +35,7 @@ class Cluster:
 
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
         self.name = name
-        self._new_server = new_server
+        self.new_server = new_server
         self.members: dict[str, ObservedServer] = {}
         self.error: BaseException | None = None
 
@@ -69,6 +70,7 @@ class Cluster:
 
     def _begin(self, request: Mapping[str, Any]) -> Json:
         self.close()
+        random.seed(request.get("seed", 0))  # a run must repeat, even if the library uses the global generator
         self._begun = request
         self._sent = Messages()
         self._distinct = Messages(Dumper())
@@ -99,9 +101,11 @@ class Cluster:
         }
 
     def _member(self, name: str, messages: Messages) -> ObservedServer:
-        server = self._new_server(Host(name, self._begun))
+        server = self.new_server(Host(name, self._begun))
         if not isinstance(server, Server):
             raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
+        if not hasattr(server, "host"):
+            raise UsageError(f"{type(server).__name__} has no host: expected it to call super().__init__(host)")
         has_pending_writes = self._begun.get("pending_writes", False)
         if isinstance(server, EventLoopServer):
             return ObservedLoopServer(server, messages, server.timing or self._timing, has_pending_writes)
@@ -109,7 +113,7 @@ class Cluster:
 
     @cached_property
     def _timing(self) -> LibraryTiming:
-        return measure_timing(self._new_server)
+        return measure_timing(self.new_server)
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
         """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""

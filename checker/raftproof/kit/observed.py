@@ -2,9 +2,14 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from inspect import iscoroutinefunction
 from typing import Any
 
+import msgspec
+
+from raftproof.errors import UsageError
 from raftproof.kit.dump import Dumper
+from raftproof.kit.event_loop import EventLoopServer
 from raftproof.kit.server import Json, Sent, Server
 
 ARGUMENTS: Mapping[str, tuple[str, ...]] = {
@@ -28,6 +33,8 @@ METHODS = {"tick": "advance_clock"}
 
 OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
 """Each of these methods declares the capability of its name."""
+
+CALLED_METHODS = (*ARGUMENTS, "start", "receive", "tick", "state", "log", "describe", "applied", "store", "promises")
 
 WRITE_REQUESTS = ("sync", "complete", "fail")
 
@@ -109,6 +116,7 @@ class ObservedServer:
             self._receive(sender, message)
         elif request["do"] == "restart":
             self._call("start")
+            self._require_methods()
             self._is_up = True
         elif request["do"] == "crash":
             self._is_up = False
@@ -124,6 +132,15 @@ class ObservedServer:
 
     def _call(self, method: str, *arguments: Any) -> None:
         getattr(self.server, method)(*arguments)
+
+    def _require_methods(self) -> None:
+        """Raise UsageError if the server has a name that the kit would call, but that is not a suitable method."""
+        for name in CALLED_METHODS:
+            found, owner = getattr(self.server, name, len), type(self.server).__name__
+            if not callable(found):
+                raise UsageError(f"{owner}.{name} is {found!r}, but raftproof calls {name}(): rename your attribute")
+            if iscoroutinefunction(found) and not isinstance(self.server, EventLoopServer):
+                raise UsageError(f"{owner}.{name} is async: expected a plain method, or a subclass of EventLoopServer")
 
     def _receive(self, sender: str, message: Any) -> None:
         self.server.receive(sender, message)
@@ -259,7 +276,12 @@ class ObservedServer:
 
     def _described(self, id: int) -> Json:
         sender, to, message = self._messages.sent[id]
-        return {**self._describe(message), "from": sender, "to": to, "id": id}
+        description: object = self._describe(message)
+        if not isinstance(description, dict):  # such as a message of `raftproof.testing`
+            description = msgspec.to_builtins(description)
+        if not isinstance(description, dict):
+            raise UsageError(f'describe() returned {description!r}: expected a dict with a "type" and a "term"')
+        return {**description, "from": sender, "to": to, "id": id}
 
 
 def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:

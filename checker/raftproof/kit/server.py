@@ -87,6 +87,8 @@ class Host:
 
     def send(self, to: str, message: Any) -> None:
         """Send a message. Do not modify the message afterwards, because it may be delivered several times."""
+        if to not in self.first_members and to not in self.spares:
+            raise ValueError(f"cannot send to {to!r}: expected one of {[*self.first_members, *self.spares]}")
         self._effects_left -= 1
         if self._effects_left >= 0:
             self.sent.append(Sent(self.name, to, message))
