@@ -17,11 +17,11 @@ from tempfile import TemporaryDirectory
 
 from hypothesis import Phase, given, seed, settings
 from hypothesis.strategies import SearchStrategy
+from tests.checker.testing.planted import HANDLER_BUGS, handler
 
 from raftproof.bundle.projects import write_project
 from raftproof.raft import MUTANTS
 from raftproof.testing import Delivery, assert_allowed, assert_follows_raft, deliveries, schedules
-from tests.checker.testing.planted import HANDLER_BUGS, handler
 
 PLAIN_MUTANTS = (
     "vote-for-whoever-asks-first", "compare-index-only", "compare-term-only", "step-down-clears-vote",

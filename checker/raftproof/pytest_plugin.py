@@ -178,7 +178,7 @@ def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Switch off Hypothesis's deadline for a test that draws from the strategies of `raftproof.testing`."""
     if "raftproof.testing" in sys.modules:  # other projects must not pay for the import
-        from raftproof.testing.settings import adjust_settings
+        from raftproof.testing.integration import adjust_settings
 
         adjust_settings(getattr(item, "function", None))
 
@@ -186,6 +186,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item) -> None:
     """Store gaps as properties of the test, which reach JUnit XML and the main process of pytest-xdist."""
+    if testing := sys.modules.get("raftproof.testing.integration"):
+        unreported_gaps.extend(testing.GAPS)
+        testing.GAPS.clear()
     item.user_properties.extend((GAPS_PROPERTY, line) for line in unreported_gaps)
     unreported_gaps.clear()
 

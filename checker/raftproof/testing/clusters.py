@@ -1,12 +1,8 @@
 """Test a whole cluster: run one schedule under the oracle, and tell the story of a failure."""
 
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
-from functools import lru_cache
-from typing import Any, cast
-
-from hypothesis import currently_in_test_context
-from hypothesis.control import current_build_context
+from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftproof.adapter.api import judgement_of_replay
@@ -30,8 +26,10 @@ from raftproof.kit import Cluster, Host, Server
 from raftproof.report.findings.adapters import shown_reproduction
 from raftproof.report.findings.text import story_block
 from raftproof.report.steps_text import SEE_THE_PAGE
+from raftproof.testing.integration import GAPS, is_reported
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 from raftproof.testing.runs import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
+from raftproof.wording import listed_briefly
 
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 
@@ -40,6 +38,11 @@ MAX_SHRINKING_REQUESTS = 30_000
 
 RUNS_WITHOUT_TICKS = 50
 """After a failure in a run with ticks, this many runs without ticks look for the same symptom."""
+
+MIN_EQUAL_ENTRIES = 5
+"""Fewer equal entries may be no-ops that a leader has appended before it turned to the writes."""
+
+LAST_CLUSTER: list[Cluster] = []
 
 ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
 """The rows of a finding that count the runs of a whole suite, or name options of the command line."""
@@ -81,7 +84,7 @@ def assert_follows_raft(
     """
     __tracebackhide__ = True
     allowed = entries_for(allow)
-    adapter = cluster_of(cast(Hashable, server))
+    adapter = cluster_of(server)
     adapter.error = None
     try:
         run = schedule.run(adapter)
@@ -91,6 +94,9 @@ def assert_follows_raft(
     if symptom is None:
         adapter.close()
         require_complete(run)
+        require_distinct_data(run)
+        if isinstance(schedule, WrittenSchedule):
+            note_skipped_events(schedule, run)
         return
     report = symptom.rule
     if isinstance(schedule, WrittenSchedule):
@@ -104,26 +110,24 @@ def assert_follows_raft(
     raise AssertionError(report)
 
 
-@lru_cache(maxsize=1)
 def cluster_of(server: Any) -> Cluster:
-    """Return the cluster for all examples of a test. It is kept because measuring an event loop's timers is slow."""
+    """Return the cluster for a server class. The last one is kept, because measuring an event loop's timers is slow."""
     if isinstance(server, Cluster):
         return server
     if isinstance(server, type) and issubclass(server, Raft):
         return ReferenceAdapter(server, server.__name__)
-    return Cluster(getattr(server, "__name__", "your server"), server)
-
-
-def is_reported() -> bool:
-    """Return whether a failure of the present run will be printed. Hypothesis repeats the one that it prints."""
-    return not currently_in_test_context() or current_build_context().is_final
+    if not (LAST_CLUSTER and LAST_CLUSTER[0].new_server is server):
+        LAST_CLUSTER[:] = [Cluster(getattr(server, "__name__", "your server"), server)]
+    return LAST_CLUSTER[0]
 
 
 def symptoms_of(run: FinishedRun, allowed: Sequence[BaselineEntry]) -> Iterator[Symptom]:
-    """Yield the run's violation if it has one, and then its deviations that are not allowed."""
+    """Yield the run's violation if it has one, and then its deviations that are not allowed, the unsafe ones first."""
     if violation := violation_symptom(run):
         yield violation
-    for symptom, _ in deviation_symptoms(run.cluster):
+    examples = run.cluster.deviations
+    deviations = [symptom for symptom, _ in deviation_symptoms(run.cluster)]
+    for symptom in sorted(deviations, key=lambda symptom: not examples[symptom.rule].is_unsafe):
         if symptom.deviation and not is_accepted(symptom.deviation, allowed):
             yield symptom
 
@@ -141,6 +145,21 @@ def require_complete(run: FinishedRun) -> None:
         raise AssertionError("the run could not be checked: none of its events was possible")
 
 
+def require_distinct_data(run: FinishedRun) -> None:
+    """Fail if the entries do not tell the writes apart, because the oracle could then not see one replace another."""
+    __tracebackhide__ = True
+    steps = [step for executed in run.cluster.executed if executed.event.do == "propose" for step in executed.steps]
+    data = [step.log.entries[-1].data for step in steps if step.log and step.log.entries]
+    if len(data) >= MIN_EQUAL_ENTRIES and len(set(data)) == 1:
+        raise AssertionError(f"{len(data)} different writes all became entries with the data {data[0]!r}")
+
+
+def note_skipped_events(schedule: WrittenSchedule, run: FinishedRun) -> None:
+    executed = {event.number for event in run.cluster.events}
+    if skipped := [str(event.number) for event in schedule.schedule.events if event.number not in executed]:
+        GAPS[f"these events of a script were not possible: {listed_briefly(skipped)}"] = None
+
+
 def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
     """Shrink a failed run, and return its story with a script that repeats it."""
     error = adapter.error
@@ -152,10 +171,10 @@ def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
     # Hypothesis calls a test flaky if it raises an exception at another line than before.
     is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
     if is_alike and schedule_showing(short_run, symptom):
-        return "\n".join([story(short_run, symptom), *example_lines(repr(example))])
+        return "\n".join([story(short_run, symptom), *example_lines(repr(example), RandomSchedule)])
     adapter.error = error
     warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
-    return "\n".join([story(run, symptom), *warning, *example_lines(repr(schedule))])
+    return "\n".join([story(run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
 
 
 def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> FinishedRun:

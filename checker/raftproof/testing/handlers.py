@@ -91,8 +91,10 @@ def checked_step(
     if before.role == "leader" and not set(before.peers) <= before.match.keys() & before.next.keys():
         raise UsageError("invalid state before the step: expected a leader's `match` and `next` for each of its peers")
     messages = [sent] if isinstance(sent, msg.MessageBase | Mapping) else sent or []
-    received = cast(Figure2Message, checked_message(message, message.sender))
-    return HandledMessage(before, received, after, [checked_message(each, before.name) for each in messages])
+    checked = [checked_message(each, before.name) for each in messages]
+    for receiver in (each.to for each in checked if each.to not in before.servers):
+        raise UsageError(f"invalid receiver {receiver!r}: expected one of {', '.join(before.peers)}")
+    return HandledMessage(before, cast(Figure2Message, checked_message(message, message.sender)), after, checked)
 
 
 def checked_message(message: Sendable, sender: str) -> msg.Message:
@@ -105,7 +107,7 @@ def checked_message(message: Sendable, sender: str) -> msg.Message:
 
 
 def objections_to(step: HandledMessage) -> Iterator[Objection]:
-    """Yield the property that a step violates, then the guards from which it deviates, then its neglected duties."""
+    """Yield the property that a step violates, its unsafe and its harmless deviations, and its neglected duties."""
     before, message, after, sent = step
     oracle = TraceValidator(msg.TraceHeader(msg.FORMAT, tuple(before.servers)))
     log = None if after.log == before.log else msg.LogChange(0, traced_log(after))
@@ -116,7 +118,7 @@ def objections_to(step: HandledMessage) -> Iterator[Objection]:
         raise UsageError(f"invalid step: server {error}") from None
     if violation is not None:
         yield Objection(f"{violation.rule} is violated", violation.reason)
-    for deviation in oracle.step_deviations:
+    for deviation in sorted(oracle.step_deviations, key=lambda deviation: not deviation.is_unsafe):
         title = f"{'unsafe' if deviation.is_unsafe else 'harmless'} deviation: {deviation.guard}"
         yield Objection(title, explanation_of(deviation), deviation.guard, deviation.is_unsafe)
     for name, is_met in STEP_DUTIES.items():
@@ -159,7 +161,7 @@ def report_lines(step: HandledMessage, objections: list[Objection]) -> Iterator[
     if first.name:
         rows.append(advice_row(first.name, first.is_unsafe))
     yield from row_lines(rows, columns)
-    yield from example_lines(repr(Delivery(step.before, step.message)))
+    yield from example_lines(repr(Delivery(step.before, step.message)), Delivery)
 
 
 def described(state: State) -> dict[str, str]:

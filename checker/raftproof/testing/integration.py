@@ -1,37 +1,49 @@
-"""Adjust Hypothesis's settings for the tests that draw from our strategies. raftproof's pytest plugin applies them.
+"""Everything that depends on how Hypothesis and pytest run a test: its settings, its arguments, and its report.
 
-Hypothesis's defaults suit small functions, and do harm here:
-
-- The deadline of 200 ms would fail a correct Raft on a busy machine.
-- The phase "explain" blames the lines that only failing examples run, which are those of the oracle.
-- The phase "shrink" takes many runs to find a smaller seed, although a smaller seed is no simpler schedule.
+Hypothesis has no public way to read a test's strategies or to replace its settings. So this module uses the same
+attributes as Hypothesis's own pytest plugin and HypoFuzz, and does less if they are missing.
 """
 
+import inspect
+from collections.abc import Mapping
+from traceback import walk_stack
 from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
-from hypothesis import Phase, settings
+from hypothesis import Phase, currently_in_test_context, settings
+from hypothesis.control import current_build_context
 from hypothesis.strategies import SearchStrategy
 
 T = TypeVar("T")
+
+GAPS: dict[str, None] = {}
+"""What the present test has skipped although it passes. raftproof's pytest plugin lists and clears these lines."""
 
 IS_WORTH_SHRINKING = WeakKeyDictionary[SearchStrategy[Any], bool]()
 """The strategies that `raftproof.testing` has made, each with whether Hypothesis can simplify its values."""
 
 
-def without_deadline(strategy: SearchStrategy[T], *, is_worth_shrinking: bool) -> SearchStrategy[T]:
-    """Register a strategy for `adjust_settings`, and return the strategy."""
+def register_strategy(strategy: SearchStrategy[T], *, is_worth_shrinking: bool) -> SearchStrategy[T]:
+    """Let `adjust_settings` recognize a strategy, and return the strategy."""
     IS_WORTH_SHRINKING[strategy] = is_worth_shrinking
     return strategy
 
 
-def adjust_settings(test: Any) -> None:
-    """Change the settings of a test function if its `@given` names one of our strategies.
+def strategies_of(test: Any) -> Mapping[str, SearchStrategy[Any]]:
+    """Return the strategies in the `@given` of a test function, by the names of their arguments."""
+    return getattr(getattr(test, "hypothesis", None), "_given_kwargs", {})
 
-    Hypothesis has no public way to read a test's strategies or to replace its settings, so this function uses the same
-    two attributes as Hypothesis's own pytest plugin and HypoFuzz. Without them, the test keeps its settings.
+
+def adjust_settings(test: Any) -> None:
+    """Change the settings of a test function if its `@given` names one of our strategies. The pytest plugin calls this.
+
+    Hypothesis's defaults suit small functions, and do harm here:
+
+    - The deadline of 200 ms would fail a correct Raft on a busy machine.
+    - The phase "explain" blames the lines that only failing examples run, which are those of the oracle.
+    - The phase "shrink" takes many runs to find a smaller seed, although a smaller seed is no simpler schedule.
     """
-    strategies = getattr(getattr(test, "hypothesis", None), "_given_kwargs", {}).values()
+    strategies = strategies_of(test).values()
     current = getattr(test, "_hypothesis_internal_use_settings", None)
     if current is None or not any(strategy in IS_WORTH_SHRINKING for strategy in strategies):
         return
@@ -39,3 +51,27 @@ def adjust_settings(test: Any) -> None:
     if not any(IS_WORTH_SHRINKING.get(strategy, True) for strategy in strategies):
         phases -= {Phase.shrink}
     test._hypothesis_internal_use_settings = settings(current, deadline=None, phases=phases)
+
+
+def is_reported() -> bool:
+    """Return whether a failure of the present call will be printed. Hypothesis repeats the one that it prints."""
+    return not currently_in_test_context() or current_build_context().is_final
+
+
+def example_arguments(source: str, replaced: type) -> str:
+    """Return the arguments of an `@example` for the running test, with `source` in place of its drawn `replaced`.
+
+    Hypothesis takes a lone positional argument only for the last parameter, and needs a value for every strategy.
+    """
+    test = getattr(current_build_context(), "wrapped_test", None) if currently_in_test_context() else None
+    names = list(strategies_of(test))
+    if test is None or not names:
+        return source
+    function = inspect.unwrap(test.hypothesis.inner_test)
+    if names == list(inspect.signature(function).parameters)[-1:]:
+        return source
+    drawn = next((frame.f_locals for frame, _ in walk_stack(None) if frame.f_code is function.__code__), {})
+    values = {name: drawn.get(name) for name in names}
+    return ", ".join(
+        f"{name}={source if isinstance(value, replaced) else repr(value)}" for name, value in values.items()
+    )

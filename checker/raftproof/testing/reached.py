@@ -25,8 +25,8 @@ from raftproof.errors import UsageError
 from raftproof.findings.budget import LimitReachedError
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
+from raftproof.testing.integration import register_strategy
 from raftproof.testing.records import Delivery, Entry, Figure2Message, Figure2Role, State
-from raftproof.testing.settings import without_deadline
 from raftproof.wording import listed
 
 FIGURE_2 = Capabilities("Figure 2", Network.DUPLICATING, frozenset({"batch"}))
@@ -70,7 +70,7 @@ def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:
         return st.sampled_from([st.sampled_from(group) for group in groups]).flatmap(lambda group: group)
 
     # The runs take a few seconds, so they wait until a test needs them.
-    return without_deadline(st.deferred(by_situation), is_worth_shrinking=True)
+    return register_strategy(st.deferred(by_situation), is_worth_shrinking=True)
 
 
 @cache

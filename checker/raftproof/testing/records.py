@@ -27,6 +27,9 @@ class ReadOnlyIndexes(dict[str, int]):
 
     __setitem__ = __delitem__ = __ior__ = update = setdefault = pop = popitem = clear = _refuse
 
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash(frozenset(self.items()))
+
     def __reduce__(self) -> tuple[type, tuple[dict[str, int]]]:
         return dict, (dict(self),)  # so a copy may be changed
 
@@ -73,8 +76,8 @@ class State:
     def __post_init__(self) -> None:
         for name, (kind, expected) in FIELD_TYPES.items():
             try:
-                value = msgspec.convert(getattr(self, name), kind)
-            except msgspec.ValidationError:
+                value = msgspec.convert(msgspec.to_builtins(getattr(self, name), enc_hook=unwrapped), kind)
+            except (msgspec.ValidationError, TypeError):
                 raise UsageError(f"invalid {name} {getattr(self, name)!r} of a State: expected {expected}") from None
             object.__setattr__(self, name, ReadOnlyIndexes(value) if isinstance(value, dict) else value)
 
@@ -113,6 +116,11 @@ FIELD_TYPES: Mapping[str, tuple[Any, str]] = {
     "next": (dict[str, int], "a dict with an index for each peer"),
 }
 """The type to which each field of a `State` is converted, and its description for errors."""
+
+
+def unwrapped(collection: Any) -> Any:
+    """Convert a collection that msgspec does not know, such as a deque. Raises TypeError for any other value."""
+    return dict(collection) if isinstance(collection, Mapping) else list(collection)
 
 
 class Delivery(NamedTuple):

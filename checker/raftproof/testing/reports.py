@@ -1,6 +1,7 @@
 """The parts that the failures of a cluster test and of a handler test share."""
 
 from raftproof.report.findings.content import ReportRow
+from raftproof.testing.integration import example_arguments
 from raftproof.wrapping import text_columns
 
 PYTEST_MARGIN = len("E       ")
@@ -12,12 +13,18 @@ def report_columns() -> int:
 
 
 def advice_row(name: str, is_unsafe: bool) -> ReportRow:
-    """Return what to do about a deviation or a neglected duty. An unsafe one is rarely a design, so none is offered."""
+    """Return what a deviation or a neglected duty means, and how to accept it."""
+    option = f'allow=["{name}"]'
     if is_unsafe:
-        return ReportRow("unsafe", "the safety proof relies on this rule, so a longer run may violate a property")
-    return ReportRow("accept", f'if this is your design, pass allow=["{name}"]')
+        danger = "The safety proof relies on this rule, so a longer run may violate a property."
+        return ReportRow("unsafe", f"{danger} Pass {option} only if your design is safe for another reason.")
+    return ReportRow("accept", f"This is safe, but may prevent progress. If it is your design, pass {option}.")
 
 
-def example_lines(source: str) -> list[str]:
+def example_lines(source: str, replaced: type) -> list[str]:
     """Return the end of a failure. The example stays on one line, so that it can be copied without pytest's margin."""
-    return ["", "To keep this case, paste this line above your test:", f"@example({source})"]
+    return [
+        "",
+        "To keep this case, paste this line above your test:",
+        f"@example({example_arguments(source, replaced)})",
+    ]

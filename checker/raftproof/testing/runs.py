@@ -23,7 +23,7 @@ from raftproof.arguments import checks_arguments
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError, unknown_name
 from raftproof.oracle.steps import Message
-from raftproof.testing.settings import without_deadline
+from raftproof.testing.integration import register_strategy
 
 TICKS_CHANCE = 0.15
 """The share of the runs in which a server's own timers run, if the server has a clock. Such runs take much longer."""
@@ -83,7 +83,7 @@ def schedules(servers: int | None = None) -> st.SearchStrategy[RandomSchedule]:
     if servers is not None:
         require_number("servers", servers, 1, MAX_SERVERS)
     strategy = st.builds(RandomSchedule, seed=st.integers(0, 2**32 - 1), servers=st.just(servers))
-    return without_deadline(strategy, is_worth_shrinking=False)
+    return register_strategy(strategy, is_worth_shrinking=False)
 
 
 def require_number(name: str, value: int, lowest: int, highest: int) -> None:
@@ -101,6 +101,9 @@ class WrittenSchedule:
     def run(self, adapter: Adapter) -> FinishedRun:
         """Play the events that are possible. The run ends early at a violation."""
         return replay(adapter, self.schedule)
+
+    def _repr_pretty_(self, printer: Any, _: bool) -> None:
+        printer.text(repr(self))  # Hypothesis would print all fields of a dataclass
 
     def __repr__(self) -> str:
         setup = self.schedule.setup
@@ -129,6 +132,7 @@ def script(
     | `recover without 3` | the faults end, and the cluster must recover although server 3 stays down. This event comes last |
 
     An event that is not possible is skipped, because once a bug is fixed, some messages of its script are never sent.
+    pytest lists such scripts at the end of its report.
 
     Args:
         text: The events.

@@ -1,8 +1,11 @@
 """`schedules` and `assert_follows_raft`: correct servers pass, and wrong ones fail with a script that fails again."""
 
+import random
 import re
 import traceback
 from collections.abc import Iterable
+from dataclasses import make_dataclass
+from enum import Enum
 from itertools import count
 from typing import ClassVar
 
@@ -10,6 +13,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftproof import UsageError
+from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.raft.mutants import MUTANTS
 from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
@@ -130,6 +134,64 @@ def test_a_failure_that_does_not_repeat_is_still_reported() -> None:
     assert "Is the server deterministic?" in (first_report(FailsOnce, examples=3) or "")
 
 
+def test_a_server_that_discards_the_values_does_not_pass() -> None:
+    class Forgetful(TEMPLATE):
+        def propose(self, value: str) -> None:
+            super().propose("junk" if self.raft.role == "leader" else value)
+
+    assert "all became entries with the data 'junk'" in (first_report(Forgetful, examples=20) or "")
+
+
+def test_the_script_of_a_server_with_random_choices_fails_again() -> None:
+    class Moody(FAULTY["does not save its vote"]):
+        def receive(self, sender: str, message) -> None:
+            if random.random() < 0.5:
+                super().receive(sender, message)
+
+    duties = list(DUTIES)
+    report = next(filter(None, (report_of(Moody, RandomSchedule(seed, 3), allow=duties) for seed in range(100))))
+    for seed in range(5):
+        random.seed(seed)
+        assert report.startswith(report_of(Moody, pasted(report), allow=duties) or "it passes")
+
+
+def test_a_server_may_report_enums_and_dataclasses() -> None:
+    role = Enum("Role", {name: name for name in ("follower", "candidate", "leader")})
+    entry = make_dataclass("Entry", ["term", "data"])
+
+    class Natural(TEMPLATE):
+        def state(self):
+            return super().state() | {"role": role(self.raft.role)}
+
+        def log(self):
+            return [entry(**each) for each in super().log()]
+
+    assert report_of(Natural, script("recover")) is None
+
+
+async def coroutine(*arguments: object) -> None:
+    pass
+
+
+@pytest.mark.parametrize(
+    ("members", "expected"),
+    [
+        ({"log": []}, "Faulty.log is [], but raftproof calls log(): rename"),
+        ({"applied": 0}, "raftproof calls applied()"),
+        ({"receive": coroutine}, "subclass of EventLoopServer"),
+        ({"__init__": lambda self, host: None}, "super().__init__(host)"),
+        ({"describe": lambda self, message: "RequestVote"}, 'expected a dict with a "type"'),
+        (
+            {"send": lambda self, to, message: self.host.send(int(to), message)},
+            "cannot send to 2: expected",
+        ),
+    ],
+)
+def test_a_common_mistake_in_a_server_class_is_explained(members: dict[str, object], expected: str) -> None:
+    with pytest.raises((UsageError, ValueError), match=re.escape(expected)):
+        assert_follows_raft(type("Faulty", (TEMPLATE,), members), script("timeout 1"))
+
+
 def delivered_terms(text: str) -> Iterable[int]:
     terms = []
 
@@ -142,7 +204,7 @@ def delivered_terms(text: str) -> Iterable[int]:
 
 
 def test_a_script_delivers_the_newest_waiting_message_unless_it_names_the_sending_event() -> None:
-    assert delivered_terms("timeout 1; timeout 1; RequestVote 1->2; RequestVote 1 -> 2; RequestVote 1->2") == [2, 1]
+    assert delivered_terms("timeout 1; timeout 1; RequestVote 1->2; RequestVote 1 -> 2") == [2, 1]
     assert delivered_terms("timeout 1\ntimeout 1\nRequestVote 1->2 sent=1\nRequestVote 1->2 sent=1") == [1, 1]
 
 

@@ -249,6 +249,13 @@ def test_a_state_cannot_be_changed_in_place_but_its_copies_can() -> None:
         (lambda: deliveries(core.RequestVote), "from raftproof.testing"),
         (lambda: State("1", role="Leader"), '"follower", "candidate" or "leader"'),
         (lambda: State("1", log=[1, 2]), "a list of Entry"),
+        (lambda: State("1", log=[Entry("a", 1)]), "a list of Entry"),
+        (
+            lambda: assert_allowed(
+                FOLLOWER, HEARTBEAT, FOLLOWER, RequestVoteResponse(**REPLY | {"to": "9"}, granted=False)
+            ),
+            "invalid receiver '9'",
+        ),
         (lambda: State("1", vote=2), "the name of a server"),
         (lambda: FOLLOWER.replace(voted_for="1"), "no field 'voted_for'"),
         (lambda: assert_allowed(HEARTBEAT, FOLLOWER, FOLLOWER, []), "expected a State object; the arguments are"),

@@ -4,15 +4,17 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from hypothesis import Phase, given, settings
+from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 from raftproof.bundle.projects import write_project
-from raftproof.testing import deliveries, schedules
-from tests.checker.testing.planted import CLUSTER_BUGS
+from raftproof.testing import assert_follows_raft, deliveries, schedules, script
+from raftproof.testing.integration import GAPS
+from tests.checker.testing.planted import CLUSTER_BUGS, template_server
 from tests.conftest import ROOT
 from tests.structure.test_examples import BLOCK, add_to_file, examples
 
@@ -45,6 +47,32 @@ class TestInAClass:
 @given(st.none())
 def test_other_tests_keep_their_settings(nothing: None) -> None:
     assert settings().deadline is not None
+
+
+def printed_example(test: Callable[..., None], **fixtures: object) -> example:
+    with pytest.raises(AssertionError) as raised:
+        test(**fixtures)
+    [line] = re.findall("^@(example.*)$", str(raised.value), re.MULTILINE)
+    return eval(line, {"example": example, "script": script})
+
+
+def test_a_printed_example_names_all_strategies_unless_the_schedule_is_the_last_argument() -> None:
+    def new_test() -> Callable[..., None]:
+        @given(schedule=schedules(servers=3), allow=st.just(["back-off"]))
+        def test(schedule, allow, server) -> None:
+            assert_follows_raft(server, schedule, allow=allow)
+
+        return test
+
+    server = template_server("python", CLUSTER_BUGS["does not save its vote"])
+    pasted = printed_example(settings(phases=[Phase.generate], report_multiple_bugs=False)(new_test()), server=server)
+    with pytest.raises(AssertionError, match="One Vote per Term"):
+        settings(phases=[Phase.explicit])(pasted(new_test()))(server=server)
+
+
+def test_the_skipped_events_of_a_script_are_listed() -> None:
+    assert_follows_raft(template_server("python"), script("timeout 1; AppendEntries 3->2"))
+    assert GAPS.popitem() == ("these events of a script were not possible: 2", None)
 
 
 def run_pytest(folder: Path, *arguments: str, input: str = "") -> subprocess.CompletedProcess[str]:
