@@ -375,7 +375,8 @@ QUESTIONS = (
     Question(
         QuestionScripts.deterministic,
         "Do the same requests give the same steps?",
-        "seed all random numbers in begin, replace clocks and threads, and sort messages by receiver",
+        "derive all random numbers from the run's seed, replace clocks and threads, and never let a set decide "
+        "the order of messages",
     ),
     Question(
         QuestionScripts.data,

@@ -26,7 +26,7 @@ from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.verdict import Verdict, report_module
-from raftproof.wording import counted, listed
+from raftproof.wording import counted, join_lines, listed
 
 ENOUGH_STEPS = 30_000
 """Random runs with at least three servers show every activity many times within this number of steps."""
@@ -132,7 +132,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     def _stories(self) -> str:
         report = report_module("findings.adapters").adapter_report(self)
-        return str(report_module("findings.text").stories_text(report))
+        unsound_hashes = [join_lines(summary.explanation) for summary in self.explorations]
+        return "\n\n".join(filter(None, [report_module("findings.text").stories_text(report), *unsound_hashes]))
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:

@@ -68,11 +68,11 @@ class SuiteJudgement(Judgement, Generic[R]):
 
     def __str__(self) -> str:
         overview = super().__str__()
-        stories = self._stories() if self.findings else ""
+        stories = "" if self.is_accepted else self._stories()
         return f"{overview}\n\n{stories}\n\n{printable(self.headline)}" if stories else overview
 
     def _stories(self) -> str:
-        """Return the steps that lead to each finding, if the judge knows them."""
+        """Return the steps that lead to each finding, and the details of an open condition, if the judge has them."""
         return ""
 
     def _lines(self) -> Iterator[str]:

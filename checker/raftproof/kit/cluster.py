@@ -70,8 +70,8 @@ class Cluster:
 
     def _begin(self, request: Mapping[str, Any]) -> Json:
         self.close()
-        random.seed(request.get("seed", 0))  # a run must repeat, even if the library uses the global generator
         self._begun = request
+        self._seed()
         self._sent = Messages()
         self._distinct = Messages(Dumper())
         self.members = {
@@ -100,6 +100,10 @@ class Cluster:
             "steps": [step for member in self.members.values() for step in member.steps({"do": "restart"})],
         }
 
+    def _seed(self) -> None:
+        """Let a run repeat even if the library draws from Python's global generator, as for its election timeouts."""
+        random.seed(self._begun.get("seed", 0))
+
     def _member(self, name: str, messages: Messages) -> ObservedServer:
         server = self.new_server(Host(name, self._begun))
         if not isinstance(server, Server):
@@ -117,6 +121,7 @@ class Cluster:
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
         """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
+        self._seed()
         member = self._member(request["server"], self._distinct)
         try:
             for earlier in request["history"]:

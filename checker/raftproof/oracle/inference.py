@@ -335,6 +335,7 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
         if index and index > known.get(follower, 0):
             reason = (
                 f"its match index for {follower} is {index}, but {follower} has acknowledged {known.get(follower, 0)}"
+                " in this term"
             )
             violations.append(StepViolation("HandleAcknowledgement", reason, "match index"))
         if follower in matched and index < matched[follower]:

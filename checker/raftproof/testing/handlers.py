@@ -151,9 +151,10 @@ def report_lines(step: HandledMessage, objections: list[Objection]) -> Iterator[
     yield from wrapped(first.reason, INDENT, columns=columns)
     before, after = described(step.before), described(step.after)
     changes = [f"{name} {value}" for name, value in after.items() if before.get(name) != value]
+    age = ", which is from an older term" if step.message.term < step.before.term else ""
     rows = [
         ReportRow(f"server {step.before.name}", ", ".join(f"{name} {value}" for name, value in before.items())),
-        ReportRow("receives", f"{step.message.content_text()} from server {step.message.sender}"),
+        ReportRow("receives", f"{step.message.content_text()} from server {step.message.sender}{age}"),
         ReportRow("changes to", ", ".join(changes)) if changes else ReportRow("changes", "nothing"),
         *(ReportRow("sends", f"{message.content_text()} to server {message.to}") for message in step.sent),
         *([] if step.sent else [ReportRow("sends", "nothing")]),

@@ -28,6 +28,9 @@ from raftproof.testing.integration import register_strategy
 TICKS_CHANCE = 0.15
 """The share of the runs in which a server's own timers run, if the server has a clock. Such runs take much longer."""
 
+SIZES = st.sampled_from((3, 3, 3, 5, 4, 2, 1))
+"""Unlike the judge, a test has only a hundred runs, so no size may be rare. One server often needs its own code."""
+
 REQUESTS = tuple(kind for kind in get_args(EventKind) if kind != "deliver")
 MESSAGE_TYPES = tuple(kind.__name__ for kind in get_args(Message))
 
@@ -45,12 +48,12 @@ class RandomSchedule:
     """A seed for the judge's generator of random runs. The run depends on the features that the tested server has."""
 
     seed: int
-    servers: int | None = None
+    servers: int = 3
 
     def run(self, adapter: Adapter, may_tick: bool = True) -> FinishedRun:
         """Play the schedule, and then let the cluster recover. The run ends early at a violation."""
         rng = Rng(self.seed)
-        capabilities = capabilities_of(adapter, ClusterSetup().resized(self.servers or 3))
+        capabilities = capabilities_of(adapter, ClusterSetup().resized(self.servers))
         options = ClusterOptions(ticks=may_tick and "tick" in capabilities.can and rng.chance(TICKS_CHANCE))
         tape, _ = TapeGenerator(capabilities, ClusterSetup(options=options), self.servers, rng).write(None)
         cluster = AdapterCluster(adapter, tape.setup)
@@ -70,7 +73,7 @@ def schedules(servers: int | None = None) -> st.SearchStrategy[RandomSchedule]:
     cluster must elect a leader and commit a write.
 
     Args:
-        servers: The number of initial voters, from 1 to 9. By default, it varies from 1 to 7, and is usually 3.
+        servers: The number of initial voters, from 1 to 9. By default, it varies from 1 to 5, and is often 3.
 
     Raises:
         UsageError: `servers` is invalid.
@@ -82,7 +85,7 @@ def schedules(servers: int | None = None) -> st.SearchStrategy[RandomSchedule]:
     """
     if servers is not None:
         require_number("servers", servers, 1, MAX_SERVERS)
-    strategy = st.builds(RandomSchedule, seed=st.integers(0, 2**32 - 1), servers=st.just(servers))
+    strategy = st.builds(RandomSchedule, seed=st.integers(0, 2**32 - 1), servers=st.just(servers) if servers else SIZES)
     return register_strategy(strategy, is_worth_shrinking=False)
 
 

@@ -151,7 +151,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a new leader that knows too much": (
         candidate(), from_1(VOTE), leader(1, (), (0, 0, 1)), (),
-        "HandleAcknowledgement is violated: its match index for s2 is 1, but s2 has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s2 is 1, but s2 has acknowledged 0 in this term",
     ),
     "a term that goes back": (
         follower(2), HeartbeatTimeout(), follower(1), (),
@@ -231,15 +231,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "more than was acknowledged": (
         leader(1, (NO_OP, W1), (2, 0, 0)), from_1(ACK), leader(1, (NO_OP, W1), (2, 2, 0)), (),
-        "HandleAcknowledgement is violated: its match index for s1 is 2, but s1 has acknowledged 1",
+        "HandleAcknowledgement is violated: its match index for s1 is 2, but s1 has acknowledged 1 in this term",
     ),
     "an acknowledgement of an earlier term": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(2, (NO_OP,), (1, 1, 0)), (),
-        "HandleAcknowledgement is violated: its match index for s1 is 1, but s1 has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s1 is 1, but s1 has acknowledged 0 in this term",
     ),
     "an acknowledgement that counts for another": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(1, (NO_OP,), (1, 0, 1)), (),
-        "HandleAcknowledgement is violated: its match index for s2 is 1, but s2 has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s2 is 1, but s2 has acknowledged 0 in this term",
     ),
     "an entry that no quorum has": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 1), (),

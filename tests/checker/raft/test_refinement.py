@@ -318,7 +318,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "leads without resetting match_index": (
         leads_without_resetting, Bounds(terms=1, writes=0), "HandleAcknowledgement",
-        "HandleAcknowledgement is violated: its match index for s1 is 1, but s1 has acknowledged 0",
+        "HandleAcknowledgement is violated: its match index for s1 is 1, but s1 has acknowledged 0 in this term",
     ),
     "forgets its vote for itself": (
         forgets_its_vote, Bounds(terms=2, writes=0), "UpdateTerm",

@@ -12,7 +12,7 @@ from typing import ClassVar
 import pytest
 
 from raftimpl.core.raft import Raft
-from raftproof import UsageError
+from raftproof import UsageError, judge_adapter
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.raft.mutants import MUTANTS
@@ -23,6 +23,8 @@ from tests.conftest import cases
 from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by
 from tests.support.marks import thorough_except
 from tests.support.seeds import SEED_OFFSET
+
+SIZES = (3, 3, 5, 1, 3, 4, 2)
 
 TEMPLATE = template_server("python")
 
@@ -44,7 +46,9 @@ def report_of(server, schedule, **options) -> str | None:
 
 def first_report(server, examples: int = 100) -> str | None:
     seeds = range(1000 * SEED_OFFSET, 1000 * SEED_OFFSET + examples)
-    return next(filter(None, (report_of(server, RandomSchedule(seed)) for seed in seeds)), None)
+    return next(
+        filter(None, (report_of(server, RandomSchedule(seed, SIZES[seed % len(SIZES)])) for seed in seeds)), None
+    )
 
 
 @pytest.mark.parametrize("name", CORRECT)
@@ -153,6 +157,18 @@ def test_the_script_of_a_server_with_random_choices_fails_again() -> None:
     for seed in range(5):
         random.seed(seed)
         assert report.startswith(report_of(Moody, pasted(report), allow=duties) or "it passes")
+
+
+def test_an_inconclusive_judge_says_what_differs_between_runs() -> None:
+    starts = count()
+
+    class Unrepeatable(TEMPLATE):
+        def start(self) -> None:
+            super().start()
+            self.raft.peers.sort(reverse=next(starts) % 7 < 3)
+
+    report = " ".join(str(judge_adapter(Unrepeatable, only=["self-check"])).split())
+    assert "Do the same requests give the same steps? first server" in report
 
 
 def test_a_server_may_report_enums_and_dataclasses() -> None:
