@@ -8,7 +8,13 @@ import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
-from raftproof.prove.quorum.formulas.rule_functions import FunctionFormula, NoFormulaError, trace_function
+from raftproof.prove.quorum.formulas.rule_functions import (
+    FLOATS_EXACT_UP_TO,
+    SUPPORTED,
+    FunctionFormula,
+    NoFormulaError,
+    trace_function,
+)
 from raftproof.prove.quorum.formulas.rule_text import RuleText
 from raftproof.prove.quorum.formulas.symbolic_int import SymbolicInt
 from raftproof.prove.smtlib import recording
@@ -20,7 +26,8 @@ CHECKED_UP_TO = 1_000
 COMPARED_SIZES = (*range(1, 21), 100, 101, 999, CHECKED_UP_TO)
 """The clusters for which the formula is compared with the function."""
 
-SUPPORTED = "expected only + - * / // % >>, comparisons, if, min, max, int, math.ceil and math.floor"
+COMPARED_FUNCTION_SIZES = (*range(1, CHECKED_UP_TO + 1), 9_999, 10_000, FLOATS_EXACT_UP_TO - 1, FLOATS_EXACT_UP_TO)
+"""The same for a user's Python function, which could tell a traced number from an int, for example with `type(n)`."""
 
 QuorumRule = str | Callable[[Any], Any]
 
@@ -59,11 +66,12 @@ def sizes_of(rule: QuorumRule | None, is_maximum: bool = False) -> QuorumSizes:
     compute, text = function_of(rule, is_maximum)
     sizes = (0, *(executed(compute, text, servers) for servers in range(1, CHECKED_UP_TO + 1)))
     result, uses_floats = formula_of(compute, text)
-    for servers in COMPARED_SIZES:
+    for servers in COMPARED_FUNCTION_SIZES if callable(rule) else COMPARED_SIZES:
+        size = executed(compute, text, servers)
         value = z3.simplify(z3.substitute(result.term, (n, z3.IntVal(servers))))
-        if not z3.is_int_value(value) or value.as_long() != sizes[servers]:
+        if not z3.is_int_value(value) or value.as_long() != size:
             raise UsageError(
-                f"invalid rule {text}: it returns {sizes[servers]} for n = {servers}, but its formula gives {value}; "
+                f"invalid rule {text}: it returns {size} for n = {servers}, but its formula gives {value}; "
                 "expected the same result for an integer and a symbolic n"
             )
     return QuorumSizes(text, compute, sizes, result.term, z3.simplify(result.defined), uses_floats)

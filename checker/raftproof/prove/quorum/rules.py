@@ -48,6 +48,7 @@ from raftproof.wording import counted, listed
 EQUAL_VOTES = "each server has one vote"
 SINGLE_CHANGES = "one server joins or leaves at a time"
 NOT_BYZANTINE = "servers may crash, but are not Byzantine"
+PURE_FUNCTIONS = "the result of a Python function depends only on the value of n"
 EXACT_DIVISION = f"/ in a Python function is exact (its floats give the same sizes for n <= {FLOATS_EXACT_UP_TO:,})"
 
 LISTED_SIZES = 5
@@ -173,7 +174,8 @@ class RuleResult(ProofResult):
         changes = FIXED_MEMBERS if self.fixed_members else SINGLE_CHANGES
         faults = f"at most {self.byzantine} servers are Byzantine" if self.byzantine else NOT_BYZANTINE
         elections = [WITHOUT_ELECTIONS] if "write" in self.rules else []
-        return [EQUAL_VOTES, changes, faults, *elections, *([EXACT_DIVISION] if self.uses_floats else [])]
+        functions = [PURE_FUNCTIONS] if self.has_functions else []
+        return [EQUAL_VOTES, changes, faults, *elections, *functions, *([EXACT_DIVISION] if self.uses_floats else [])]
 
 
 @dataclass(frozen=True)

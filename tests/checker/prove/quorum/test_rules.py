@@ -207,7 +207,7 @@ def looks_at_its_type(n: Any) -> Any:
 
 
 def looks_at_its_type_far_away(n: Any) -> Any:
-    return n // 2 + 1 if type(n) is int else n // 2 + 1 - n // 2000
+    return n // 2 + 1 if type(n) is int else n // 2 + 1 - (n == 2000) * 1000
 
 
 @pytest.mark.parametrize(
@@ -220,7 +220,8 @@ def looks_at_its_type_far_away(n: Any) -> Any:
         (lambda n: None, r"rule\(n\): it returns None for n = 1"),
         (lambda n: n > 0, r"rule\(n\): it returns True for n = 1"),
         (lambda: 3, "expected a string, a function of 1 argument"),
-        (lambda n: n.bit_length(), r"rule\(n\): it fails for a symbolic n \(AttributeError"),
+        (lambda n: n.bit_length(), r"rule\(n\): it uses the attribute bit_length"),
+        (lambda n: n if type(n) is int else len(n), r"it fails for a symbolic n \(TypeError"),
         (lambda n: 10 // (n - 3), "divides by zero for n = 3"),
         (looks_at_its_type, r"looks_at_its_type\(n\): it returns 3 for n = 3, but its formula gives 2"),
     ],

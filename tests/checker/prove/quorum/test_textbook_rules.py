@@ -3,7 +3,11 @@
 import math
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from fractions import Fraction
+from functools import partial
+from numbers import Integral
+from types import MethodType
 from typing import Any
 
 import pytest
@@ -19,7 +23,7 @@ from raftproof.prove.code.quorums import with_quorum_rules
 from raftproof.prove.quorum.formulas.rule_functions import FLOATS_EXACT_UP_TO, NoFormulaError, trace_function
 from raftproof.prove.quorum.formulas.rule_text import RuleText
 from raftproof.prove.quorum.rule_sizes import n as symbol
-from raftproof.prove.quorum.rules import EXACT_DIVISION
+from raftproof.prove.quorum.rules import EXACT_DIVISION, PURE_FUNCTIONS
 from tests.checker.prove.quorum.expressions import COMPARISONS, readable
 
 MAJORITIES = [
@@ -158,12 +162,15 @@ def with_checks(n: int) -> int:
         (lambda n: (n >> 1) + 1, False),
         (lambda n: n if n in (1, 2, 3) else n // 2 + 1, False),
         (with_checks, True),
+        (partial(lambda parts, n: int(n / parts) + 1, 2), True),
+        (MethodType(lambda parts, n: int(n / parts) + 1, 2), True),
     ],
 )
 def test_a_safe_function_is_proved(rule: Callable[[Any], Any], uses_floats: bool) -> None:
     result = check_quorum_rule(rule)
     assert result.verdict == "proved"
     assert (EXACT_DIVISION in result.assumptions) == uses_floats
+    assert PURE_FUNCTIONS in result.assumptions
 
 
 @pytest.mark.parametrize(
@@ -173,6 +180,7 @@ def test_a_safe_function_is_proved(rule: Callable[[Any], Any], uses_floats: bool
         (lambda n: n // 2 + 1 if n != 123_456 else n >> 1, 123_456),
         (lambda n: min(int(n / 2) + 1, 5_000), 10_000),
         (lambda n: n // 2 + (n < 7_000), 7_000),
+        (lambda n: 1 if isinstance(n, Integral) and n == 7_000 else n, 7_000),
     ],
 )
 def test_an_unsafe_branch_is_found_far_beyond_the_executed_sizes(rule: Callable[[Any], Any], servers: int) -> None:
@@ -203,6 +211,15 @@ def hides_a_refusal(n: int) -> int:
         return n
 
 
+def with_fallback(rule: Callable[[int], int]) -> Callable[[int], int]:
+    def quorum(n: int) -> int:
+        with suppress(BaseException):
+            return rule(n)
+        return n
+
+    return quorum
+
+
 @pytest.mark.parametrize(
     ("rule", "says"),
     [
@@ -215,6 +232,12 @@ def hides_a_refusal(n: int) -> int:
         (counts_up, "expected no loop up to n"),
         (hides_a_division_by_zero, "divides by zero for n = 5000"),
         (hides_a_refusal, "needs the value of n"),
+        (with_fallback(lambda n: {5_000: 1}[n]), "needs the value of n"),
+        (with_fallback(lambda n: 1 if n.bit_length() == 13 else n), "the attribute bit_length"),
+        (with_fallback(lambda n: 1 if n**2 == 5_000**2 else n), "an operation that has no formula"),
+        (with_fallback(lambda n: 1 if min(n, math.inf) == 5_000 else n), "a finite float"),
+        (lambda n: 1 if type(n).__name__ == "int" and n > 5_000 else n, "returns 1 for n = 9999"),
+        (lambda n: 49 if type(n).__name__ == "int" and n == 50 else n, "returns 49 for n = 50"),
     ],
 )
 def test_a_function_that_might_differ_from_its_formula_is_refused(rule: Callable[[Any], Any], says: str) -> None:

@@ -9,9 +9,10 @@ which that makes no difference. For example, `math.ceil(0.07 * n)` is refused, b
 
 import operator
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
-from math import lcm
-from types import FunctionType
+from dataclasses import dataclass, field
+from functools import partial
+from math import isfinite, lcm
+from types import FunctionType, MethodType
 from typing import Any, NamedTuple, NoReturn
 
 import z3
@@ -32,13 +33,15 @@ MAX_ROUNDING_ERRORS = 8
 FLOATS_EXACT_UP_TO = 1_000_000
 """The largest cluster for which the floats of a function are proved to stay within those limits."""
 
+SUPPORTED = "expected only + - * / // % >>, comparisons, if, min, max, int, math.ceil and math.floor"
 INEXACT = "its result may depend on the rounding errors of floats; write the rule as text, where fractions are exact"
 
 
 class NoFormulaError(BaseException):
     """The function does something that a formula cannot follow.
 
-    This is no `Exception`, because a function that caught it would take a path that it never takes for a real number.
+    A function that catches this error takes a path that it never takes for a real number. So the error is no
+    `Exception`, and `TracedCall.refuse` remembers it in case the function has a bare `except`.
     """
 
 
@@ -60,6 +63,7 @@ class TracedCall:
         conditions: The conditions on n under which the call has come this far.
         divisors: The terms that the call has divided by.
         float_numerators: The terms that must stay within MAX_FLOAT_NUMERATOR.
+        refusal: Why the call cannot be followed, or "".
     """
 
     n: Any
@@ -69,6 +73,11 @@ class TracedCall:
     conditions: list[Any] = field(default_factory=list)
     divisors: list[Any] = field(default_factory=list)
     float_numerators: list[Any] = field(default_factory=list)
+    refusal: str = ""
+
+    def refuse(self, reason: str) -> NoReturn:
+        self.refusal = reason
+        raise NoFormulaError(reason)
 
     def implies(self, claim: Any) -> bool:
         """Return whether Z3 proves a claim for every n >= 1 that takes this path."""
@@ -77,7 +86,7 @@ class TracedCall:
     def decide(self, condition: Any) -> bool:
         """Return the outcome of a comparison on this path. If both are possible, plan a call for the other one."""
         if len(self.outcomes) >= MAX_COMPARISONS_PER_PATH:
-            raise NoFormulaError(f"it compares n more than {MAX_COMPARISONS_PER_PATH} times; expected no loop up to n")
+            self.refuse(f"it compares n more than {MAX_COMPARISONS_PER_PATH} times; expected no loop up to n")
         if len(self.outcomes) < len(self.planned):
             outcome = self.planned[len(self.outcomes)]
         else:
@@ -127,8 +136,8 @@ class TracedNumber:
         """Return the other operand of an operation as a traced number."""
         if isinstance(value, TracedNumber):
             return value
-        if not isinstance(value, int | float):
-            raise NoFormulaError(f"it combines n with {value!r}; expected an int or a float")
+        if not (isinstance(value, int) or (isinstance(value, float) and isfinite(value))):
+            self.path.refuse(f"it combines n with {value!r}; expected an int or a finite float")
         numerator, denominator = value.as_integer_ratio()
         return TracedNumber(self.path, z3.IntVal(numerator), denominator, isinstance(value, float))
 
@@ -141,13 +150,13 @@ class TracedNumber:
             max(denominator, self.denominator, other.denominator) > MAX_FLOAT_DENOMINATOR
             or errors > MAX_ROUNDING_ERRORS
         ):
-            raise NoFormulaError(INEXACT)
+            self.path.refuse(INEXACT)
         self.path.float_numerators.extend([self.term, other.term, numerator])
         return TracedNumber(self.path, numerator, denominator, is_float=True, rounding_errors=errors)
 
     def _require_exact(self, other: "TracedNumber") -> None:
         if self.rounding_errors or other.rounding_errors:
-            raise NoFormulaError(INEXACT)
+            self.path.refuse(INEXACT)
 
     def _over_common_denominator(self, other: "TracedNumber") -> tuple[Any, Any, int]:
         common = lcm(self.denominator, other.denominator)
@@ -156,7 +165,7 @@ class TracedNumber:
 
     def _add(self, other: "TracedNumber", operation: Callable[[Any, Any], Any] = operator.add) -> "TracedNumber":
         if self.rounding_errors and other.rounding_errors:
-            raise NoFormulaError(INEXACT)
+            self.path.refuse(INEXACT)
         a, b, common = self._over_common_denominator(other)
         return self._result(other, operation(a, b), common)
 
@@ -183,14 +192,14 @@ class TracedNumber:
         expected = f"expected a shift by 0 to {MAX_SHIFT_BITS} bits that does not depend on n"
         bits = self._constant(expected)
         if self.is_float or not 0 <= bits <= MAX_SHIFT_BITS:
-            raise NoFormulaError(expected)
+            self.path.refuse(expected)
         return 1 << bits
 
     def _constant(self, expected: str) -> int:
         """Return the value of `term`, which must not depend on n."""
         value = z3.simplify(self.term)
         if not z3.is_int_value(value):
-            raise NoFormulaError(expected)
+            self.path.refuse(expected)
         return int(value.as_long())
 
     def as_int(self) -> "TracedNumber":
@@ -217,14 +226,14 @@ class TracedNumber:
 
     def __and__(self, mask: object) -> Any:
         if not (isinstance(mask, int) and is_power_of_two(mask + 1)):
-            raise NoFormulaError("after &, expected a mask of the lowest bits, such as 1")
+            self.path.refuse("after &, expected a mask of the lowest bits, such as 1")
         return self.as_int() % (mask + 1)
 
     def __bool__(self) -> bool:
         return self.path.decide(self.term != 0)
 
     def __neg__(self) -> "TracedNumber":
-        return replace(self, term=-self.term)
+        return TracedNumber(self.path, -self.term, self.denominator, self.is_float, self.rounding_errors)
 
     def __pos__(self) -> "TracedNumber":
         return self
@@ -241,26 +250,41 @@ class TracedNumber:
     def __trunc__(self) -> "TracedNumber":
         return self.__floor__() if not self.is_float or self >= 0 else self.__ceil__()
 
-    def __round__(self) -> Any:
+    def __round__(self, digits: int | None = None) -> Any:
+        if digits is not None:
+            self._refuse_operator()
         nearest = (self + 0.5).__floor__() if self.is_float else self
         is_tie = self.is_float and nearest - self == 0.5
         return nearest - nearest % 2 if is_tie else nearest  # Python rounds a tie to the even number
 
     def _refuse_concrete_value(self, *_: object) -> NoReturn:
-        raise NoFormulaError("it needs the value of n, as range(n), math.sqrt(n), str(n) or a key of a dict does")
+        self.path.refuse("it needs the value of n, as range(n), math.sqrt(n), str(n) or a key of a dict does")
 
     __index__ = __float__ = __hash__ = __str__ = __repr__ = __format__ = _refuse_concrete_value
 
+    # Python's own TypeError or AttributeError would be caught by a function that has a fallback.
+    def _refuse_operator(self, *_: object) -> NoReturn:
+        self.path.refuse(f"it uses an operation that has no formula; {SUPPORTED}")
+
+    __pow__ = __rpow__ = __or__ = __ror__ = __xor__ = __rxor__ = __rand__ = __invert__ = _refuse_operator
+
+    def __getattr__(self, name: str) -> NoReturn:
+        self.path.refuse(f"it uses the attribute {name} of a number; {SUPPORTED}")
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """Make `isinstance` answer as it does for the real number."""
+        return float if self.is_float else int
+
     def __int__(self) -> NoReturn:
-        raise NoFormulaError("int() works only in a plain function and the functions of its module; write math.trunc()")
+        self.path.refuse("int() works only in a plain function and the functions of its module; write math.trunc()")
 
 
 class TracedType(type):
     """The type of the stand-ins for `int` and `float`, whose originals cannot return a traced number."""
 
     def __instancecheck__(cls, value: object) -> bool:
-        original = cls.__mro__[1]
-        return value.is_float == (original is float) if isinstance(value, TracedNumber) else isinstance(value, original)
+        return isinstance(value, cls.__mro__[1])
 
     def __call__(cls, *arguments: Any, **keywords: Any) -> Any:
         original = cls.__mro__[1]
@@ -277,6 +301,10 @@ STAND_INS = {original.__name__: TracedType(original.__name__, (original,), {}) f
 
 def with_stand_ins(function: Callable[[Any], Any]) -> Callable[[Any], Any]:
     """Return a copy of a function in which it, and the other functions of its module, use the STAND_INS."""
+    if isinstance(function, partial):
+        return partial(with_stand_ins(function.func), *function.args, **function.keywords)
+    if isinstance(function, MethodType):
+        return MethodType(with_stand_ins(function.__func__), function.__self__)
     if not isinstance(function, FunctionType):
         return function
     module = function.__globals__
@@ -312,6 +340,8 @@ def trace_function(function: Callable[[Any], Any], n: Any) -> FunctionFormula:
         path = TracedCall(n, waiting.pop(), waiting)
         argument = TracedNumber(path, n)
         result = argument.operand(function(argument)).as_int().term
+        if path.refusal:
+            raise NoFormulaError(path.refusal)
         require_small_floats(path)
         uses_floats |= bool(path.float_numerators)
         is_taken = z3.And(path.conditions)
