@@ -81,6 +81,7 @@ def expect_reports(result: HasVerdict) -> None:
 PARTS: dict[type, tuple[Callable[[Any], HasVerdict], tuple[str, ...]]] = {
     Conclusion: (lambda verdict: Conclusion("a claim", verdict), get_args(Verdict)),
     TheoremResult: (lambda verdict: replace(PROVED, verdict=verdict), get_args(Verdict)),
+    CodeOutcome: (lambda verdict: CodeOutcome(replace(PROVED, verdict=verdict)), get_args(Verdict)),
     Placement: (lambda verdict: Placement(1, verdict, 3), ("proved", "refuted", "inconclusive")),
     PropertyResult: (
         lambda verdict: PropertyResult("A property", PropertyKind.ALWAYS, verdict),

@@ -176,6 +176,7 @@ PARTS_OF_RESULTS = {
     "PropertyResult",
     "SimulatedProperty",
     "TheoremResult",
+    "CodeOutcome",
     "QueryResult",
     "Refutation",
     "Placement",

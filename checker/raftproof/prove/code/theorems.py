@@ -25,7 +25,7 @@ from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, TooComple
 from raftproof.prove.results import ProofResult, TheoremResult, conclusion_of, describe_unattempted
 from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
-from raftproof.verdict import Conclusion, Verdict
+from raftproof.verdict import Conclusion, HasVerdict, Verdict
 
 CLAIM = "every step of the code follows the specification"
 
@@ -147,7 +147,7 @@ class CodeOptions:
 
 
 @dataclass
-class CodeOutcome:
+class CodeOutcome(HasVerdict):
     """The result of one theorem about the code.
 
     Attributes:
@@ -166,6 +166,16 @@ class CodeOutcome:
     executed: frozenset[SourceLine] = frozenset()
     extensions: tuple[str, ...] = ()
     proposal: str = ""
+
+    @property
+    def verdict(self) -> str:
+        """The verdict of the theorem."""
+        return self.outcome.verdict
+
+    @property
+    def headline(self) -> str:
+        """The verdict and the name of the theorem."""
+        return self.outcome.headline
 
 
 @dataclass(frozen=True)
