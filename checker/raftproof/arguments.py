@@ -1,16 +1,19 @@
 """Check the arguments of the public API against their annotations.
 
 Without this check, a wrong argument would fail much later, as an AttributeError or TypeError in code that the user has
-never seen. Only types are checked here. Each function still checks its values, such as ranges and names.
+never seen. Only types are checked here. Each function still checks its values, such as ranges and names. A value that
+can only mean one thing, such as 1e6 for an integer or a set for a list, is converted to the annotated type.
 """
 
 import inspect
 import os
 import reprlib
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence, Set, ValuesView
 from enum import Enum
 from functools import wraps
+from itertools import islice
 from numbers import Integral, Real
+from pathlib import Path
 from types import NoneType, UnionType
 from typing import Any, Literal, TypeVar, Union, cast, get_args, get_origin
 
@@ -18,6 +21,9 @@ from raftproof.errors import UsageError, unknown_name
 from raftproof.wording import counted, listed
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+MAX_CONVERTED_ITEMS = 100_000
+"""A longer generator is refused instead of being converted to a list, because it may be endless."""
 
 PLAIN_TYPES = {
     str: "a string",
@@ -36,6 +42,7 @@ ADVICE = {
     "Counterexample": "pass the attribute `counterexample` of a result whose verdict is 'violated'",
     "RandomSchedule": "pass the argument that @given(schedules()) gives your test, or the result of script()",
     "State": "the arguments are the state before the step, the message, the state after it, and the sent messages",
+    "Labels": "to change how a report shows your model, subclass raftproof.report.labels.PlainLabels",
     "Deployment": "for example, pass Deployment({'east': ['a', 'b'], 'west': ['c']})",
 }
 """How to get a value of a class. The classes are given by name, because this module must not import them."""
@@ -58,11 +65,12 @@ def checks_arguments(function: F) -> F:
     @wraps(target)
     def checked(*arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
+        instance = arguments[:1] if is_class else ()
         try:
-            require_call(signature, arguments[1:] if is_class else arguments, keywords)
+            call = checked_call(signature, arguments[len(instance) :], keywords)
         except UsageError as error:
             raise UsageError(f"{name}(): {error}") from None
-        return target(*arguments, **keywords)
+        return target(*instance, *call.args, **call.kwargs)
 
     if is_class:
         cast(Any, function).__init__ = checked
@@ -70,10 +78,13 @@ def checks_arguments(function: F) -> F:
     return cast(F, checked)
 
 
-def require_call(signature: inspect.Signature, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> None:
+def checked_call(
+    signature: inspect.Signature, arguments: tuple[Any, ...], keywords: dict[str, Any]
+) -> inspect.BoundArguments:
+    """Return the arguments of a call, converted to their annotated types. Raises UsageError."""
     parameters = signature.parameters
     try:
-        given = signature.bind(*arguments, **keywords).arguments
+        call = signature.bind(*arguments, **keywords)
     except TypeError as error:
         for parameter in list(parameters.values())[len(arguments) :]:
             is_required = parameter.default is parameter.empty and parameter.kind is not parameter.VAR_KEYWORD
@@ -84,10 +95,34 @@ def require_call(signature: inspect.Signature, arguments: tuple[Any, ...], keywo
                 raise unknown_name("argument", keyword, parameters) from None
         positional = [name for name, parameter in parameters.items() if parameter.kind < parameter.KEYWORD_ONLY]
         expected = f"each argument once, and only {listed(positional)} without a keyword"
-        raise UsageError(f"{error}: expected {expected}") from None
-    for name, value in given.items():
+        raise UsageError(f"{error}: expected {expected if parameters else 'no arguments'}") from None
+    for name, value in call.arguments.items():
         if value is not parameters[name].default:
-            require_type(name, value, parameters[name].annotation)
+            call.arguments[name] = converted(value, parameters[name].annotation)
+            require_type(name, call.arguments[name], parameters[name].annotation)
+    return call
+
+
+def converted(value: Any, annotation: Any) -> Any:
+    """Convert a value to the type of an annotation if that keeps its meaning. Otherwise return it unchanged."""
+    options = options_of(annotation)
+    is_whole = isinstance(value, Integral) or (isinstance(value, float) and value.is_integer())
+    if int in options and is_whole and not isinstance(value, bool):
+        return int(value)  # even numpy's integers, which match, because they cannot be written as JSON
+    if matches(value, annotation):
+        return value
+    if bool in options and is_whole and value in (0, 1):
+        return bool(value)
+    if Path in options and isinstance(value, os.PathLike):
+        return Path(value)
+    for option in options:
+        origin, parameters = get_origin(option), get_args(option)
+        if origin in (Mapping, dict) and isinstance(value, Mapping):
+            return {key: converted(item, parameters[1]) for key, item in value.items()}
+        if origin in (Collection, Sequence, tuple) and isinstance(value, list | tuple | Set | ValuesView | Iterator):
+            items = tuple(converted(item, parameters[0]) for item in islice(value, MAX_CONVERTED_ITEMS))
+            return items if len(items) < MAX_CONVERTED_ITEMS else value
+    return value
 
 
 def require_type(name: str, value: object, annotation: Any) -> None:

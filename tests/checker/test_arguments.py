@@ -3,11 +3,13 @@
 import inspect
 from typing import Any
 
+import numpy as np
 import pytest
 
 import raftproof
 from raftproof import Bounds, Deployment, UsageError, always, check, raft_system
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.torture.state_machine import torture_machine
 
 SMALL = Bounds(servers=1, terms=1, writes=0)
 SYSTEM = raft_system(SMALL)
@@ -24,13 +26,11 @@ VALID = {
     "initial": 0,
     "properties": [],
     "seed": 1,
+    "servers": 3,
     "survive": [],
     "system": SYSTEM,
 }
 """A value of the right type for each required parameter."""
-
-FORMULAS = ("majority", "fault_tolerance")
-"""These are the very functions that the core calls and that Z3 evaluates on symbols, so they cannot check types."""
 
 TAKE_RESULTS = ("assert_holds", "describe")
 """Their argument checks are tested together with the results."""
@@ -39,7 +39,7 @@ TAKE_ANY_VALUE = ("initial", "changed_bounds")
 
 FUNCTIONS = [name for name in raftproof.__all__ if inspect.isfunction(getattr(raftproof, name))]
 CHECKED = [
-    *(name for name in FUNCTIONS if name not in FORMULAS + TAKE_RESULTS),
+    *(name for name in FUNCTIONS if name not in TAKE_RESULTS),
     "Bounds",
     "Clock",
     "Deployment",
@@ -87,6 +87,18 @@ MISTAKES = {
     "judge_history({'type': 'invoke'})": "expected a string, a path or a list, in which each item is a dict",
     "judge_adapter(ReferenceAdapter)": "the class Server or a subclass",
     "judge_adapter('./adapter', only='scripts')": "invalid only 'scripts': expected a list",
+    "majority([1, 2, 3])": "expected the number of servers",
+    "fault_tolerance('3')": "expected the number of servers",
+    "prove_quorums(5)": "expected no arguments",
+    "check(SYSTEM, [], max_states=1.5)": "invalid max_states 1.5: expected an integer",
+    "simulate(SYSTEM, iter(int, 1), seed=1)": "invalid properties .*: expected a list",
+    "simulate(SYSTEM, [], seed=1, measure=lambda state: 3)": "invalid result of measure 3: expected a dict",
+    "simulate(SYSTEM, [], seed=1, measure=lambda state: {'a': 'b'})": "invalid value in result of measure 'b'",
+    "assert_holds(Conclusion('a claim', 'holds'), 'my message')": "invalid labels 'my message': expected a Labels",
+    "describe(Conclusion('a claim', 'holds'), True)": "invalid labels True: expected a Labels",
+    "torture_machine(3, ['a'])": "invalid machine 3: expected a function",
+    "torture_machine(dict, 5)": "invalid commands 5: expected a list, a function or a Hypothesis strategy",
+    "torture_machine(dict, ['a'], runs='2')": "invalid runs '2': expected an integer",
     "prove_code(Bounds)": "expected the class Raft or a subclass",
 }
 
@@ -96,4 +108,14 @@ def test_a_mistake_is_explained(call: str) -> None:
     names: dict[str, Any] = {name: getattr(raftproof, name) for name in raftproof.__all__}
     names |= {"SMALL": SMALL, "SYSTEM": SYSTEM, "FIRST_TERM": FIRST_TERM, "ReferenceAdapter": ReferenceAdapter}
     with pytest.raises(UsageError, match=MISTAKES[call]):
-        eval(call, names)
+        eval(call, names | {"torture_machine": torture_machine})
+
+
+def test_a_value_with_only_one_meaning_is_converted() -> None:
+    loosely: Any = raftproof  # the annotations are stricter
+    bounds = loosely.Bounds(servers=np.int64(3), batch=1e1, pre_vote=1, cut=[[0, 1]])
+    assert repr(bounds) == repr(Bounds(servers=3, batch=10, pre_vote=True, cut=((0, 1),)))
+    assert loosely.Deployment({"east": {"a"}}).zones == {"east": ("a",)}
+    assert loosely.check(SYSTEM, [], mode="Reference", max_states=1e6).mode == "reference"
+    for properties in ({FIRST_TERM}, iter([FIRST_TERM]), {"first": FIRST_TERM}.values()):
+        assert loosely.simulate(SYSTEM, properties, seed=np.int64(1)).verdict == "violated"

@@ -52,7 +52,8 @@ def test_check_has_no_internal_parameters() -> None:
 
 def test_the_reference_is_public() -> None:
     assert raftproof.Raft is raftimpl.Raft is raftimpl.core.Raft
-    assert (raftproof.majority, raftproof.fault_tolerance) == (raftspec.majority, raftspec.fault_tolerance)
+    assert (raftproof.majority(6), raftproof.fault_tolerance(6)) == (raftspec.majority(6), raftspec.fault_tolerance(6))
+    assert raftproof.check_quorum_rule(raftproof.majority)
     assert raftproof.check_raft(servers=2, terms=1).bounds == raftproof.Bounds(servers=2, terms=1).to_dict()
     page = (ROOT / "docs/reference/python.md").read_text(encoding="utf-8")
     for name in ("Raft", "check_raft", "Bounds", "raft_system", "majority", "fault_tolerance"):

@@ -33,7 +33,7 @@ from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
 from raftproof.engine.result import Covered, Result, Unused, may_be_unreachable
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour, TourSearch
-from raftproof.errors import UsageError, unknown_name
+from raftproof.errors import UsageError, known_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.model.actions import fairness_text, state_constraint_name, variables_of
 
@@ -149,8 +149,8 @@ def run_check(
         raise UsageError(f"workers must be at least 1, not {workers}")
     properties = _with_reachability(properties)
     _require_decidable(system, properties)
-    if mode is not None and mode not in MODES:
-        raise unknown_name("mode", mode, MODES)
+    if mode is not None:
+        mode = known_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(**limits), progress, symmetry, workers)
     attempts = [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options)
     if first_attempt:

@@ -1,5 +1,6 @@
 """The reports of the Python API: a result as text, or as a failed assertion."""
 
+from raftproof.arguments import require_type
 from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.errors import UsageError
 from raftproof.report.labels import ActionLabels, Labels
@@ -31,7 +32,7 @@ def describe(result: HasVerdict, labels: Labels | None = None, *, ghost: bool = 
         the counterexample if there is one.
 
     Raises:
-        UsageError: `result` is not a result.
+        UsageError: `result` is not a result, or `labels` is not a `Labels` object.
 
     Examples:
         >>> from raftproof import Process, Step, System, always, check
@@ -52,6 +53,7 @@ def describe(result: HasVerdict, labels: Labels | None = None, *, ghost: bool = 
           1. p0 is pressed | state: 'off' → 'on'
     """
     require_result(result, "describe")
+    require_type("labels", labels, Labels | None)
     if not isinstance(result, Result | Simulation):
         return str(result)
     text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
@@ -74,7 +76,7 @@ def assert_holds(result: HasVerdict, labels: Labels | None = None) -> None:
     Raises:
         VerificationError: The verdict is not positive, which includes "inconclusive" and "vacuous". This is an
             `AssertionError` whose message is the output of `describe`.
-        UsageError: `result` is not a result.
+        UsageError: `result` is not a result, or `labels` is not a `Labels` object.
 
     Examples:
         >>> from raftproof import always, check
@@ -85,6 +87,7 @@ def assert_holds(result: HasVerdict, labels: Labels | None = None) -> None:
     """
     __tracebackhide__ = True
     require_result(result, "assert_holds")
+    require_type("labels", labels, Labels | None)
     if not result.is_positive:
         raise VerificationError(describe(result, labels))
 

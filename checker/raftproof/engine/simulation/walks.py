@@ -5,13 +5,13 @@ each step and state to a `Monitor`. The first walk that violates a property is s
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from random import Random
 from typing import Any, Literal, NamedTuple
 
-from raftproof.arguments import checks_arguments
+from raftproof.arguments import checks_arguments, require_type
 from raftproof.budget import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
@@ -402,7 +402,9 @@ class Simulator:
             self._ended_early += 1
         self._met.update(walk.monitor.witness_depth.keys())
         if self._measure is not None:
-            for name, value in self._measure(walk.execution.without_network()).items():
+            counts = self._measure(walk.execution.without_network())
+            require_type("result of measure", counts, Mapping[Hashable, float | bool])
+            for name, value in counts.items():
                 self._statistics[name] = self._statistics.get(name, WalkStatistic()).plus(
                     WalkStatistic(total=value, greatest=value)
                 )

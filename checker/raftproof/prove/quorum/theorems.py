@@ -16,6 +16,7 @@ from typing import Any
 
 import z3
 
+from raftproof.arguments import checks_arguments
 from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follow
 from raftproof.prove.quorum.encoding import total
 from raftproof.prove.quorum.formulas.symbolic_int import formula
@@ -67,6 +68,7 @@ class QuorumProof(ProofResult):
         return conclusion_of(CLAIM, self.outcomes)
 
 
+@checks_arguments
 def prove_quorums() -> QuorumProof:
     """Prove the theorems about `raftspec.quorum`, for example that any two quorums share a server.
 

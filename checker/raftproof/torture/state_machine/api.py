@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node import ConfigurationError, StateMachineError
+from raftproof.arguments import checks_arguments, shown
 from raftproof.errors import UsageError
 from raftproof.judgement import with_gaps
 from raftproof.torture.checks import TortureViolation, conclusion_of
@@ -87,6 +88,7 @@ class MachineResult(BaseResult):
         )
 
 
+@checks_arguments
 def torture_machine(
     machine: Callable[[], Any] | Callable[[Path], Any],
     commands: Commands,
@@ -138,6 +140,8 @@ def torture_machine(
     Raises:
         UsageError: An argument or a command is invalid, or the state of the machine cannot be read.
     """
+    if not (callable(commands) or isinstance(commands, Sequence) or hasattr(commands, "example")):
+        raise UsageError(f"invalid commands {shown(commands)}: expected a list, a function or a Hypothesis strategy")
     if runs < 1 or not 1 <= servers <= MAX_SERVERS or (isinstance(commands, Sequence) and not commands):
         raise UsageError(f"expected at least one run and one command, and 1 to {MAX_SERVERS} servers")
     new_checker = partial(checker_for, machine, left_out, invariant, state)
