@@ -71,7 +71,7 @@ def test_a_saved_counterexample_runs_own_code_only_on_request(variant: str, caps
     assert run(replay, capsys)[0] == 1
 
 
-@pytest.mark.parametrize("rules", ["", "mine", "mine.py:Same", "other:Same", "mine:Other", "os:path", ".mine:Same"])
+@pytest.mark.parametrize("rules", ["", "mine", "other.py:Same", "other:Same", "mine:Other", "os:path", ".mine:Same"])
 def test_invalid_rules_get_one_line(rules: str, capsys: Capture) -> None:
     code, out, err = run(["check", "--rules", rules], capsys)
     assert (code, out, err.count("\n"), "--rules" in err) == (2, "", 1, True)
