@@ -43,6 +43,7 @@ MIN_EQUAL_ENTRIES = 5
 """Fewer equal entries may be no-ops that a leader has appended before it turned to the writes."""
 
 LAST_CLUSTER: list[Cluster] = []
+"""The cluster of the last call, if there was one. `lru_cache` would refuse a factory that is not hashable."""
 
 ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
 """The rows of a finding that count the runs of a whole suite, or name options of the command line."""

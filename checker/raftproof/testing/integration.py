@@ -16,6 +16,8 @@ from hypothesis.strategies import SearchStrategy
 
 T = TypeVar("T")
 
+CHECKS = frozenset({"assert_allowed", "assert_follows_raft"})
+
 GAPS: dict[str, None] = {}
 """What the present test has skipped although it passes. raftproof's pytest plugin lists and clears these lines."""
 
@@ -35,7 +37,7 @@ def strategies_of(test: Any) -> Mapping[str, SearchStrategy[Any]]:
 
 
 def adjust_settings(test: Any) -> None:
-    """Change the settings of a test function if its `@given` names one of our strategies. The pytest plugin calls this.
+    """Change the settings of a Hypothesis test that uses our strategies or checks. The pytest plugin calls this.
 
     Hypothesis's defaults suit small functions, and do harm here:
 
@@ -45,7 +47,12 @@ def adjust_settings(test: Any) -> None:
     """
     strategies = strategies_of(test).values()
     current = getattr(test, "_hypothesis_internal_use_settings", None)
-    if current is None or not any(strategy in IS_WORTH_SHRINKING for strategy in strategies):
+    if current is None or not strategies:
+        return
+    # A strategy cannot be recognized once it is combined with others, but the name of the check still can.
+    code = getattr(inspect.unwrap(test.hypothesis.inner_test), "__code__", None)
+    names = code.co_names if code else ()
+    if CHECKS.isdisjoint(names) and not any(strategy in IS_WORTH_SHRINKING for strategy in strategies):
         return
     phases = set(current.phases) - {Phase.explain}
     if not any(IS_WORTH_SHRINKING.get(strategy, True) for strategy in strategies):

@@ -233,7 +233,7 @@ def as_script(adapter: Adapter, schedule: Schedule) -> WrittenSchedule:
         lines.append(" ".join([subject, *(f"{name}={value!r}".replace(" ", "") for name, value in fields.items())]))
         with suppress(*END_OF_RUN):
             next(replayed_events(cluster, [event]), None)
-    if schedule.down is not None:
+    if schedule.down is not None or not lines:  # a server may be wrong from its very start
         lines.append(f"recover without {' '.join(schedule.down)}" if schedule.down else "recover")
     setup = schedule.setup
     options = msgspec.structs.asdict(setup.options)

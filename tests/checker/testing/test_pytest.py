@@ -35,6 +35,13 @@ def test_the_other_arguments_of_a_cluster_test_are_still_shrunk(schedule: object
     assert Phase.shrink in settings().phases
 
 
+@WITH_DEADLINE
+@given(st.data())
+def test_a_test_that_draws_its_schedule_later_has_no_deadline(data: st.DataObject) -> None:
+    assert_follows_raft(template_server("python"), data.draw(schedules(servers=1)))
+    assert settings().deadline is None
+
+
 class TestInAClass:
     @WITH_DEADLINE
     @given(deliveries())
