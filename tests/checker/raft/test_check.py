@@ -174,7 +174,7 @@ def test_only_candidates_start_elections() -> None:
         ({"candidates": {1: 3}}, "invalid server 3 in candidates or cut: expected 0 to 2"),
         ({"crash_points": True}, "invalid crashes 0: expected at least 1 with crash points"),
         ({"cut": ((0, 5),)}, "invalid server 5"),
-        ({"pre_vote": 1}, "invalid pre_vote 1: expected True or False"),
+        ({"pre_vote": 2}, "invalid pre_vote 2: expected True or False"),
     ],
 )
 def test_bounds_that_make_no_model(arguments: dict[str, Any], text: str) -> None:
