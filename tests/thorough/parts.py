@@ -60,6 +60,7 @@ SUBJECTS = (
     Part("mutants", "each known bug is found within its own bounds", ("checker/raft/test_mutants.py",)),
     Part("suite", "the suite holds, and finds each known bug", ("checker/cli/test_suite.py",)),
     Part("commands", "the commands, their reports, and Ray", ("checker",)),
+    Part("testing", "the oracle for pytest and Hypothesis: planted bugs, and 1,000 examples", ("checker/testing",)),
     Part("histories", "the judge of histories, and damaged inputs", ("checker/history", "fuzz")),
     Part("oracle", "the judges of other Rafts", ("checker/adapter", "checker/oracle", "adapters"), shards=3),
     Part(
