@@ -172,7 +172,8 @@ def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
     # Hypothesis calls a test flaky if it raises an exception at another line than before.
     is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
     if is_alike and schedule_showing(short_run, symptom):
-        return "\n".join([story(short_run, symptom), *example_lines(repr(example), RandomSchedule)])
+        told = violation_symptom(short_run) or symptom  # shrinking a deviation may have turned it into a violation
+        return "\n".join([story(short_run, told), *example_lines(repr(example), RandomSchedule)])
     adapter.error = error
     warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
     return "\n".join([story(run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
