@@ -54,7 +54,8 @@ def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
     seen: set[str] = set()
     for name, *options in ADAPTERS[language]:
         compare_events(adapter(name, *options), seen)
-    assert seen == {*get_args(EventKind), "crash_after", "hears_leader"}
+    # Only the kits for event loops have remote calls, and they do not play tapes.
+    assert seen == {*get_args(EventKind), "crash_after", "hears_leader"} - {"unreachable"}
 
 
 @pytest.mark.parametrize(
