@@ -264,3 +264,9 @@ def test_the_index_of_the_core_leads_to_the_handlers_of_figure_2() -> None:
 def test_all_distributions_have_one_version() -> None:
     modules = ("raftspec", "raftimpl", "raftproof.version")
     assert len({importlib.import_module(module).__version__ for module in modules}) == 1
+
+
+def test_the_kit_needs_neither_of_the_other_distributions() -> None:
+    """adapters/reproduce.sh runs a Python adapter with nothing but checker/ and msgspec."""
+    code = "import sys, raftproof.kit; print(*sorted({'raftimpl', 'raftspec'} & sys.modules.keys()))"
+    assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == []
