@@ -37,7 +37,7 @@ cd "$(dirname "$1")/.."
         # The kit needs Python 3.11 and msgspec.
         python3 -m pip install --quiet --no-deps --target "$work" --requirement requirements.txt \
             "$(grep '^msgspec==' ../../constraints.txt)"
-        set -- env PYTHONPATH="$work:../../checker" python3 adapter.py
+        set -- env PYTHONPATH="$work:../../checker:../../spec" python3 adapter.py
     fi
 } >&2
 

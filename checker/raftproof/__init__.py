@@ -18,8 +18,10 @@ The names exported here are the public API. Each name is imported on first use, 
 every run for its plugin, and a server must not load numpy or Z3.
 """
 
+from numbers import Integral
 from typing import TYPE_CHECKING
 
+import raftspec
 from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
 from raftproof.imports import lazy_exports
 from raftproof.verdict import Conclusion, Verdict, VerificationError
@@ -81,7 +83,6 @@ if TYPE_CHECKING:
         smallest_deployment,
     )
     from raftproof.raft import Bounds, Raft, check_raft, raft_system
-    from raftproof.raft.majorities import fault_tolerance, majority
     from raftproof.report import StateGraph, assert_holds, describe, state_graph
     from raftproof.report.web import explorer, html_report
     from raftproof.threads.api import judge_threads, replay_threads
@@ -173,7 +174,6 @@ __all__ = [
 _PACKAGES = (
     "model",
     "engine",
-    "raft.majorities",
     "raft",
     "report",
     "judgement",
@@ -188,6 +188,48 @@ _PACKAGES = (
 """Where to look for a public name; the packages that are slow to import come last."""
 
 __getattr__ = lazy_exports(__name__, __all__, _PACKAGES)
+
+
+def _require_integer(servers: object) -> None:
+    """Check the argument of a quorum function. With a decorator, `prove_code` could not read the rules that call it."""
+    if not isinstance(servers, Integral):
+        raise UsageError(f"invalid servers {servers!r}: expected the number of servers, as an integer")
+
+
+def majority(servers: int) -> int:
+    """Return the size of a majority of `servers`: the smallest integer greater than half of them.
+
+    Args:
+        servers: The number of voters.
+
+    Raises:
+        UsageError: `servers` is not an integer.
+
+    Examples:
+        >>> [majority(servers) for servers in (3, 4, 5)]
+        [2, 3, 3]
+    """
+    if not isinstance(servers, int):
+        _require_integer(servers)
+    return raftspec.majority(servers)
+
+
+def fault_tolerance(servers: int) -> int:
+    """Return how many of `servers` may fail while a majority remains: k of 2k+1 servers, and k-1 of 2k.
+
+    Args:
+        servers: The number of voters.
+
+    Raises:
+        UsageError: `servers` is not an integer.
+
+    Examples:
+        >>> [fault_tolerance(servers) for servers in (3, 4, 5)]
+        [1, 1, 2]
+    """
+    if not isinstance(servers, int):
+        _require_integer(servers)
+    return raftspec.fault_tolerance(servers)
 
 
 def __dir__() -> list[str]:

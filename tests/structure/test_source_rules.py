@@ -266,7 +266,7 @@ def test_all_distributions_have_one_version() -> None:
     assert len({importlib.import_module(module).__version__ for module in modules}) == 1
 
 
-def test_the_kit_needs_neither_of_the_other_distributions() -> None:
-    """adapters/reproduce.sh runs a Python adapter with nothing but checker/ and msgspec."""
-    code = "import sys, raftproof.kit; print(*sorted({'raftimpl', 'raftspec'} & sys.modules.keys()))"
+def test_the_kit_does_not_need_the_implementation() -> None:
+    """adapters/reproduce.sh runs a Python adapter with nothing but checker/, spec/ and msgspec."""
+    code = "import sys, raftproof.kit; print(*sorted({'raftimpl'} & sys.modules.keys()))"
     assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == []
