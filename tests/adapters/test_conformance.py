@@ -8,6 +8,7 @@ import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
+from pathlib import Path
 from typing import Any, TypeVar, get_args
 
 import pytest
@@ -47,8 +48,8 @@ def covers(*names: str) -> Callable[[Function], Function]:
     return lambda test: test
 
 
-def build_probe(language: str) -> Sequence[str]:
-    directory = ROOT / f"tests/data/kits/probe_{language}"
+def build_probe(language: str, changed_copy: Path | None = None) -> Sequence[str]:
+    directory = changed_copy or ROOT / f"tests/data/kits/probe_{language}"
     match language:
         case "c":
             return [str(toolchains.c_program(directory, ("-Wall", "-Werror")))]

@@ -133,6 +133,8 @@ static bool is_supported(RequestKind kind) {
     case DO_CHANGE: return library->change;
     case DO_CHANGE_VOTERS: return library->change_voters;
     case DO_APPLY: return library->apply;
+    case DO_TIMEOUT: return library->timeout;
+    case DO_HEARTBEAT: return library->heartbeat;
     case DO_TICK: return library->tick;
     case DO_COMPACT: return library->compact;
     case DO_READ: return library->read;

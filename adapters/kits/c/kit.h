@@ -141,6 +141,7 @@ typedef struct {
 
     void (*start)(KitHost *host); // create host->server from the disk alone
     void (*crash)(KitHost *host); // free host->server without a write; optional, because the kit survives leaks
+    // If the library owns its timers, leave out these two, and set `tick` and `clock` instead.
     void (*timeout)(KitHost *host);
     void (*heartbeat)(KitHost *host);
     void (*propose)(KitHost *host, const char *value);
@@ -164,7 +165,8 @@ typedef struct {
 
     // With host->lagging_apply, apply the oldest committed entry that is waiting. Requires `reports_applied`.
     void (*apply)(KitHost *host);
-    // With host->ticks, let one tick pass. Requires `clock`.
+    // Let one tick pass. Requires `clock`. A library without `timeout` and `heartbeat` gets ticks in every run, and the
+    // kit declares "own_timers" for it. Others get them with host->ticks.
     void (*tick)(KitHost *host);
     KitClock clock;
 

@@ -8,9 +8,11 @@ size_t kit_option_count(const KitLibrary *library) {
 }
 
 const char *kit_library_mistake(const KitLibrary *library) {
-    if (!(library->name && library->start && library->timeout && library->heartbeat && library->propose &&
-          library->receive && library->state && library->entry))
-        return "expected name, start, timeout, heartbeat, propose, receive, state and entry";
+    if (!(library->name && library->start && library->propose && library->receive && library->state && library->entry))
+        return "expected name, start, propose, receive, state and entry";
+    bool has_both_timers = library->timeout && library->heartbeat;
+    bool has_only_tick = library->tick && !library->timeout && !library->heartbeat;
+    if (!has_both_timers && !has_only_tick) return "expected both timeout and heartbeat, or only tick with a clock";
     if (library->store && !library->written) return "store requires written";
     if (library->tick && !library->clock.heartbeat_ticks) return "tick requires clock";
     for (size_t i = 0; i < kit_option_count(library); i++)
@@ -44,6 +46,7 @@ static void put_capabilities(const KitLibrary *library) {
     put_capability("pending_writes", library->store);
     put_capability("apply", library->apply);
     put_capability("tick", library->tick);
+    put_capability("own_timers", !library->timeout);
     kit_put("]");
 }
 

@@ -109,9 +109,28 @@ func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
 		LaggingApply: c.begun.LaggingApply, PendingWrites: c.begun.PendingWrites, Ticks: c.begun.Ticks,
 		clock: c.library.Clock,
 	}
+	server := c.library.New(host)
+	if _, hasTimers := server.(Timers); !hasTimers {
+		c.declareOwnTimers(server)
+	}
 	return &member[M]{
-		server: c.library.New(host), host: host, names: c.names, can: c.library.Can, messages: sent,
+		server: server, host: host, names: c.names, can: c.library.Can, messages: sent,
 		hasPendingWrites: c.begun.PendingWrites,
+	}
+}
+
+// declareOwnTimers adds the capabilities of a server that implements Ticker instead of Timers.
+func (c *cluster[M]) declareOwnTimers(server Server[M]) {
+	_, hasTick := server.(Ticker)
+	_, hasTimeout := server.(interface{ Timeout() })
+	_, hasHeartbeat := server.(interface{ Heartbeat() })
+	if hasTimeout || hasHeartbeat || !hasTick || c.library.Clock == nil {
+		panic("invalid server: expected both Timeout and Heartbeat, or only Tick with a Clock")
+	}
+	for _, capability := range []string{"tick", "own_timers"} {
+		if !slices.Contains(c.library.Can, capability) {
+			c.library.Can = append(slices.Clip(c.library.Can), capability)
+		}
 	}
 }
 
@@ -209,6 +228,9 @@ func (m *member[M]) respond(r request) (result response) {
 	if _, isKnown := events[r.Do]; !isKnown || (slices.Contains(optional, r.Do) && !slices.Contains(m.can, r.Do)) {
 		return response{Unsupported: "this adapter does not know " + r.Do}
 	}
+	if _, hasTimers := m.server.(Timers); !hasTimers && (r.Do == "timeout" || r.Do == "heartbeat") {
+		return response{Unsupported: "the library's own timers run, driven by tick"}
+	}
 	steps := m.steps(r)
 	return response{Steps: &steps}
 }
@@ -226,9 +248,9 @@ func (m *member[M]) take(r *request) {
 	case "deliver":
 		m.server.Receive(m.messages.all[r.Message].message)
 	case "timeout":
-		m.server.Timeout()
+		m.server.(Timers).Timeout()
 	case "heartbeat":
-		m.server.Heartbeat()
+		m.server.(Timers).Heartbeat()
 	case "propose":
 		m.server.Propose(r.Value)
 	case "change":

@@ -52,17 +52,24 @@ type Clock struct {
 // it refers to, also in private fields.
 //
 // Each input must let the library finish all its work. A panic means that the library has failed.
+//
+// A Server must also implement Timers or Ticker, or both.
 type Server[M any] interface {
 	Start() // from the disk alone, with an empty state machine
 	Crash() // drops all but the disk
-	Timeout()
-	Heartbeat()
 	Propose(value string)
 	Receive(message M)
 
 	State() State
 	Log() []Entry // from index 1 on: let a snapshot have the list of its entries
 	Describe(message M) Message
+}
+
+// Timers lets raftproof fire each timer of a Server. If the library owns its timers, implement only Ticker instead, and
+// set Library.Clock. The kit then declares "tick" and "own_timers", and the server gets ticks in every run.
+type Timers interface {
+	Timeout()   // lets the election timer expire
+	Heartbeat() // lets one heartbeat interval pass
 }
 
 // These interfaces are optional. Each comment is the capability.

@@ -78,6 +78,10 @@ final class Cluster {
     /** The servers of the cluster. A server in "run" is not among them. */
     final Map<String, Server> servers = new LinkedHashMap<>();
     final Library library;
+    /** The capabilities that the library lists, and those that follow from the methods of its servers. */
+    final Set<String> can;
+    /** Whether the servers define tick instead of timeout and heartbeat. */
+    boolean hasOnlyTicks;
     /** The capabilities that the kit would have added by itself, each with the reason why it has not. */
     final Map<String, String> lacking = new HashMap<>();
 
@@ -90,6 +94,7 @@ final class Cluster {
 
     Cluster(Library library) {
         this.library = library;
+        can = new LinkedHashSet<>(library.can());
         dumper = new Dumper(library.leftOut());
     }
 
@@ -171,13 +176,20 @@ final class Cluster {
         var names = new ArrayList<>(founders);
         names.addAll(Objects.requireNonNullElse(request.spares(), List.of()));
         names.forEach(name -> servers.put(name, library.server().apply(this, name)));
-        var promises = servers.get(founders.get(0)).promises();
+        var first = servers.get(founders.get(0));
+        hasOnlyTicks = !first.defines("timeout");
+        boolean canTick = first.defines("tick") && library.clock() != null;
+        if (first.defines("timeout") != first.defines("heartbeat") || (hasOnlyTicks && !canTick)) {
+            return Json.of("error", "invalid server: expected both timeout and heartbeat, or only tick with a clock");
+        }
+        if (hasOnlyTicks) can.addAll(List.of("tick", "own_timers"));
+        var promises = first.promises();
         var steps = new ArrayList<Json>();
         for (var server : servers.values()) steps.addAll(server.firstSteps());
         var header = Json.of("format", "raftproof/trace/1", "servers", founders)
                 .with("network", library.network(), "configuration_from", library.configurationFrom());
         if (request.pendingWrites()) header.put("pending_writes", true);
-        var response = Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps)
+        var response = Json.of("peer", library.name(), "header", header, "can", can, "steps", steps)
                 .with("kit", "java " + KIT_VERSION, "options", library.options(), "clock", library.clock());
         if (!lacking.isEmpty()) response.put("cannot", lacking);
         return promises.isEmpty() ? response : response.with("promises", promises);

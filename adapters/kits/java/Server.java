@@ -26,9 +26,11 @@ abstract class Server {
     /** Drops all but the disk. */
     abstract void crash() throws Exception;
 
-    abstract void timeout() throws Exception;
+    /** Lets the election timer expire. If the library owns its timers, define only {@link #tick} instead. */
+    void timeout() throws Exception {}
 
-    abstract void heartbeat() throws Exception;
+    /** Lets one heartbeat interval pass. Define both this method and {@link #timeout}, or neither. */
+    void heartbeat() throws Exception {}
 
     abstract void propose(String value) throws Exception;
 
@@ -87,7 +89,10 @@ abstract class Server {
     /** With begun.laggingApply(), applies the oldest committed entry that is waiting. This needs "applied". */
     void apply() throws Exception {}
 
-    /** With begun.ticks(), lets one tick pass. This needs {@link Cluster.Library#withClock}. */
+    /**
+     * Lets one tick pass. This needs {@link Cluster.Library#withClock}. A server without timeout and heartbeat gets
+     * ticks in every run, and the kit declares "tick" and "own_timers" for it. Others get them with begun.ticks().
+     */
     void tick() throws Exception {}
 
     // The capability "pending_writes", for a library whose writes complete later. Pass each to beginWrite.
@@ -150,6 +155,7 @@ abstract class Server {
 
     private static final Set<String> IN_EVERY_ADAPTER =
             Set.of("restart", "crash", "deliver", "timeout", "heartbeat", "propose", "sync", "complete", "fail");
+    private static final Set<String> TIMER_REQUESTS = Set.of("timeout", "heartbeat");
     private static final Set<String> QUIET_EVENTS = Set.of("timeout", "heartbeat", "propose", "other");
 
     private List<Json> steps = new ArrayList<>();
@@ -175,7 +181,10 @@ abstract class Server {
     Json respond(Cluster.Request request) {
         var reason = unsupported().get(request.action());
         if (reason != null) return Json.of("unsupported", reason);
-        if (!IN_EVERY_ADAPTER.contains(request.action()) && !cluster.library.can().contains(request.action())) {
+        if (cluster.hasOnlyTicks && TIMER_REQUESTS.contains(request.action())) {
+            return Json.of("unsupported", "the library's own timers run, driven by tick");
+        }
+        if (!IN_EVERY_ADAPTER.contains(request.action()) && !cluster.can.contains(request.action())) {
             return Json.of("unsupported", "this adapter does not know " + request.action());
         }
         try {
@@ -185,6 +194,16 @@ abstract class Server {
         } catch (Throwable failure) {
             return Failures.describe(failure);
         }
+    }
+
+    /** Returns whether a subclass overrides a method without parameters. */
+    final boolean defines(String methodName) {
+        for (Class<?> type = getClass(); type != Server.class; type = type.getSuperclass()) {
+            for (var method : type.getDeclaredMethods()) {
+                if (method.getName().equals(methodName) && method.getParameterCount() == 0) return true;
+            }
+        }
+        return false;
     }
 
     final List<Json> firstSteps() throws Exception {

@@ -66,6 +66,12 @@ class Cluster {
     return this.#library.newServer(host);
   }
 
+  /** Return whether the adapter lets time pass in one of the two ways. */
+  #hasTimers(member) {
+    if (member.knows("timeout")) return member.knows("heartbeat");
+    return !member.knows("heartbeat") && member.knows("tick") && this.#library.clock;
+  }
+
   async #begin(request) {
     const { servers, spares = [], pending_writes } = request;
     const { name: peer, configurationFrom, can = [], options, timing } = this.#library;
@@ -76,7 +82,11 @@ class Cluster {
     this.#messages = new Messages(false);
     this.#distinctMessages = new Messages(true);
     this.#members = new Map([...servers, ...spares].map((name) => [name, this.#newMember(name, this.#messages)]));
-    const { server, capabilities = [], lacking, clock = this.#library.clock } = this.#members.get(servers[0]);
+    const first = this.#members.get(servers[0]);
+    const { server, capabilities, lacking, clock = this.#library.clock } = first;
+    if (!this.#hasTimers(first)) {
+      return { error: "invalid server: expected both timeout and heartbeat, or only tick with a clock" };
+    }
     if (spares.length > 0 && !server.change && !server.changeVoters) return { unsupported: "no membership changes" };
     if (pending_writes && !server.store) return { unsupported: "no pending writes" };
     const promises = this.#library.promises?.(server.host) ?? [];

@@ -71,6 +71,11 @@ class Member {
     this.messages = messages;
   }
 
+  /** The capabilities that do not follow from a single method. */
+  get capabilities() {
+    return this.knows("timeout") ? [] : ["own_timers"];
+  }
+
   knows(request) {
     return Boolean(this.server[REQUESTS[request]?.method]);
   }

@@ -11,7 +11,7 @@
  *
  * - `start()`: create the library's server from the disk alone.
  * - `crash()`: drop all but the disk. Leave it out if "crash" is unsupported.
- * - `timeout()`, `heartbeat()`: let the timer expire.
+ * - `timeout()`, `heartbeat()`: let the timer expire. If the library counts ticks, you can define only `tick` instead.
  * - `propose(value)`: request a write. If the library refuses it, call `host.refuse`.
  * - `receive(sender, message)`: deliver a message.
  * - `state()`: return term, vote, role and commit.
@@ -28,7 +28,8 @@
  * - `transfer(member)`: transfer the leadership.
  * - `checkQuorum()`: no quorum has answered for an election timeout.
  * - `apply()`: with `host.laggingApply`, apply the oldest committed entry that is waiting.
- * - `tick()`: with `host.ticks`, let one tick pass. Requires `library.clock`.
+ * - `tick()`: let one tick pass. Requires `library.clock`. A server without `timeout` and `heartbeat` gets ticks in
+ *   every run, and the kit declares "own_timers" for it. Others get them with `host.ticks`.
  *
  * A library whose writes complete later passes each to `host.write`, and needs these methods, too:
  *

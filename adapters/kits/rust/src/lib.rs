@@ -23,6 +23,9 @@ pub use words::{Body, Disk, Entry, Members, State};
 /// The name of a server. The initial members are 1, 2 and so on; spares follow.
 pub type Id = u64;
 
+const NO_TIMERS: &str =
+    "invalid server: expected both timeout and heartbeat, or only tick with Library::with_own_timers";
+
 /// An implementation of Raft.
 pub struct Library {
     /// The library and its version, for reports.
@@ -83,6 +86,16 @@ impl Library {
             clock: None,
         }
     }
+
+    /// Declare that the library owns its timers. Its server implements [`Server::tick`] instead of `timeout` and
+    /// `heartbeat`, and gets ticks in every run.
+    pub fn with_own_timers(mut self, clock: Clock) -> Self {
+        let reason = "the library's own timers run, driven by tick";
+        self.can.extend(["tick", "own_timers"]);
+        self.unsupported.extend([("timeout", reason), ("heartbeat", reason)]);
+        self.clock = Some(clock);
+        self
+    }
 }
 
 /// Return whether the command line has an option.
@@ -120,8 +133,14 @@ pub trait Server: Debug + Sized {
     fn start(&mut self, host: &mut Host<Self>);
     /// Drop all but the disk.
     fn crash(&mut self);
-    fn timeout(&mut self, host: &mut Host<Self>);
-    fn heartbeat(&mut self, host: &mut Host<Self>);
+    /// Let the election timer expire. With [`Library::with_own_timers`], implement only [`Server::tick`] instead.
+    fn timeout(&mut self, host: &mut Host<Self>) {
+        panic!("{NO_TIMERS}")
+    }
+    /// Let one heartbeat interval pass. Implement both this method and [`Server::timeout`], or neither.
+    fn heartbeat(&mut self, host: &mut Host<Self>) {
+        panic!("{NO_TIMERS}")
+    }
     fn propose(&mut self, host: &mut Host<Self>, value: &str);
     fn receive(&mut self, host: &mut Host<Self>, message: Self::Message);
 
@@ -150,8 +169,10 @@ pub trait Server: Debug + Sized {
     fn change_voters(&mut self, host: &mut Host<Self>, add: &[Id], remove: &[Id]) {}
     /// With [`Setup::lagging_apply`], apply the oldest waiting entry or batch, and tell the library. Needs "applied".
     fn apply(&mut self, host: &mut Host<Self>) {}
-    /// With [`Setup::ticks`], let one tick pass. This needs [`Library::clock`].
-    fn tick(&mut self, host: &mut Host<Self>) {}
+    /// With [`Setup::ticks`] or [`Library::with_own_timers`], let one tick pass. This needs [`Library::clock`].
+    fn tick(&mut self, host: &mut Host<Self>) {
+        panic!("invalid server: the library declares ticks, so expected the method tick")
+    }
     /// Replace the applied entries by a snapshot.
     fn compact(&mut self, host: &mut Host<Self>) {}
     /// Begin a linearizable read, which ends with [`Host::answer`]. This needs "applied".
