@@ -1,14 +1,33 @@
-"""Server clocks in a tick-driven run: how far they may drift apart, and which timer a tick has fired."""
+"""The model of time: how long each input takes, how far clocks may drift apart, and which timer a tick has fired."""
 
 from collections.abc import Iterable
 from typing import Literal
 
+from raftproof.adapter.protocol import DeclaredClock, EventKind
 from raftproof.oracle.steps import PreVote, RequestVote, TraceState, TraceStep
 
 TimerKind = Literal["timeout", "heartbeat", "check_quorum"]
 
 UNITS_PER_TICK = 1_000_000
 """Leads are whole numbers, so that rounding errors cannot add up to a tick."""
+
+ASSUMED_CLOCK = DeclaredClock(heartbeat_ticks=1, min_election_ticks=2, max_election_ticks=10)
+"""The clock of a run in which the library's own timers do not run. Its unit is the heartbeat interval."""
+
+MAX_AWAITED_TIMEOUTS = 4
+"""A "timeout" that consists of ticks waits for a campaign for this many of the longest election timeouts."""
+
+
+def duration_of(do: EventKind, clock: DeclaredClock) -> int:
+    """Return the number of ticks that an input takes on the clock of its server."""
+    match do:
+        case "tick":
+            return 1
+        case "heartbeat":
+            return clock.heartbeat_ticks
+        case "timeout" | "check_quorum":
+            return clock.max_election_ticks
+    return 0
 
 
 class DriftingClocks:

@@ -5,7 +5,14 @@ from typing import Any, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
 
-from raftproof.adapter.clocks import DriftingClocks, TimerKind, infer_timer
+from raftproof.adapter.clocks import (
+    ASSUMED_CLOCK,
+    MAX_AWAITED_TIMEOUTS,
+    DriftingClocks,
+    TimerKind,
+    duration_of,
+    infer_timer,
+)
 from raftproof.adapter.descriptions import describe_event
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.duties.history import RunHistory
@@ -16,6 +23,7 @@ from raftproof.adapter.protocol import (
     BEGIN,
     Adapter,
     AdapterError,
+    AdapterResponse,
     ClusterEvent,
     ClusterSetup,
     EventKind,
@@ -106,6 +114,8 @@ class AdapterCluster:
         committed_log: The longest log that any server has committed.
         crashed: The servers that are down.
         paused: The servers whose processes and clocks stand still, in a run with ticks.
+        has_ticks: Whether the library's own timers run: in a run with ticks, or always with "own_timers".
+        clock: The declared timers if the run has ticks, and otherwise those that the protocol assumes.
         clocks: Decides which servers may tick, in a run with ticks.
         pending: The number of incomplete writes on each server.
         failed: The servers on which a write has failed since they started. These servers are allowed to stop.
@@ -118,7 +128,9 @@ class AdapterCluster:
         steps: All reported steps.
         step_deviations: For each step that violated a guard, its deviations. The key is the step's index in `steps`.
         requests: All requests to the adapter.
+        request_counts: For each executed event, the number of requests before it.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
+        made_of_ticks: The requests for timers that the adapter has refused, and that ticks replace.
         promises: The optional duties that the adapter has promised for this run.
         duties: Checks and counts what the servers must do. A neglected duty also counts as a deviation of its event.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
@@ -144,6 +156,8 @@ class AdapterCluster:
         self.cannot = response.cannot
         self.declared_options = response.options
         self.declared_clock = response.clock
+        self.has_ticks = setup.options.ticks or "own_timers" in self.can
+        self.clock = response.clock if response.clock and self.has_ticks else ASSUMED_CLOCK
         self.clocks = DriftingClocks(self.servers, response.clock.max_drift if response.clock else 0)
         self.network = setup.network or self.header.network
         self.messages = SentMessages(self.network)
@@ -164,6 +178,7 @@ class AdapterCluster:
         self.steps: list[TraceStep] = []
         self.step_deviations: dict[int, Sequence[Deviation]] = {}
         self.requests = [setup.request()]
+        self.request_counts: list[int] = []
         self.unsupported: dict[str, str] = {}
         self.violation: Violation | None = None
         self.traceback: tuple[StackFrame, ...] = ()
@@ -172,7 +187,9 @@ class AdapterCluster:
         self._first_configuration = TraceConfiguration(frozenset(setup.members))
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
-        self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else {"tick", *PAUSE_EVENTS}
+        self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else PAUSE_EVENTS
+        self._undeclared |= set() if self.has_ticks else {"tick"}
+        self.made_of_ticks: set[str] = set()
         self.start = Executed(ClusterEvent(BEGIN, "restart", ""), NEW_SERVER, None, False, [], [])
         self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
@@ -278,18 +295,25 @@ class AdapterCluster:
             return False
         if event.hears_leader and "hears_leader" not in self.can:
             event = replace(event, hears_leader=False)
-        if event.crash_after is not None and "crash_after" not in self.can:  # the schedule is from another adapter
+        if event.crash_after is not None and ("crash_after" not in self.can or event.do in self.made_of_ticks):
             is_executed = self.execute(replace(event, crash_after=None))
             return is_executed and self.execute(ClusterEvent(event.number, "crash", event.server))
         is_duplicate = message is not None and message.id in self.messages.delivered
         self.executed.append(Executed(event, self.states[event.server], message, is_duplicate, [], []))
+        self.request_counts.append(len(self.requests))
         if event.do in PAUSE_EVENTS:
             self._note_request(event)
             return True
         request = event.request(message.id if message else None)
-        self.requests.append(request | dict(extra) if extra else request)
         try:
-            self._ask(event, message)
+            if event.do in self.made_of_ticks:
+                self._tick_until_timer(event)
+            else:
+                response = self._ask(request | dict(extra) if extra else request)
+                if response.steps is None:
+                    return self._on_unsupported(event, response.unsupported or "")
+                self._note_effects(event, message, response.steps)
+            self._check_duties()
         except StoppedError as error:
             self._on_stop(event, error)
         except (AdapterError, NoResponseError) as error:
@@ -298,7 +322,34 @@ class AdapterCluster:
         except InconclusiveError as error:
             self.abandoned_because = str(error)
             raise
-        return event.do not in self.unsupported
+        return True
+
+    def _on_unsupported(self, event: ClusterEvent, reason: str) -> bool:
+        """Take back an event that the adapter does not support. If ticks can replace the event, execute those."""
+        self.executed.pop()
+        self.request_counts.pop()
+        if event.do not in ("timeout", "heartbeat") or not self.has_ticks:
+            self.unsupported[event.do] = reason
+            return False
+        self.made_of_ticks.add(event.do)
+        if "lease_free_reads" not in self.can:  # one clock is about to run alone, which breaks even a correct lease
+            self._undeclared.add("read")
+        return self.execute(event)
+
+    def _tick_until_timer(self, event: ClusterEvent) -> None:
+        """Execute a "timeout" or a "heartbeat" by advancing the clock of its server alone."""
+        executed = self.executed[-1]
+        leads = executed.before.role == "leader"
+        periods = MAX_AWAITED_TIMEOUTS if event.do == "timeout" and not leads else 1
+        tick = executed._replace(event=replace(event, do="tick"))  # it shares the lists of steps and deviations
+        for _ in range(periods * duration_of(event.do, self.clock)):
+            steps = self._ask(tick.event.request()).steps
+            if steps is None:
+                raise AdapterError(f'{self.adapter.name} declares "own_timers": expected it to support "tick"')
+            before = self.states[event.server]
+            self._record(tick, steps)
+            if self.is_stopped or any(infer_timer(step, before) in ("timeout", "check_quorum") for step in steps):
+                return
 
     def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
         """Handle a stopped server. After a failed write this counts as a crash; otherwise it is a violation."""
@@ -327,17 +378,17 @@ class AdapterCluster:
             return {"sync": synced < pending, "complete": pending > 0, "fail": synced == 0 < pending}[event.do]
         return (event.server in self.crashed) == (event.do == "restart")
 
-    def _ask(self, event: ClusterEvent, message: Message | None) -> None:
-        """Send the newest of `requests` to the adapter, and handle the response: steps, an error or "unsupported"."""
+    def _ask(self, request: dict[str, Any]) -> AdapterResponse:
+        """Send a request to the adapter, and return the response. Raises StoppedError if the library fails."""
+        self.requests.append(request)
         self.traceback = ()
-        response = ask_adapter(self.adapter, self.requests[-1])
+        response = ask_adapter(self.adapter, request)
         if response.error is not None:
             self.traceback = response.traceback
             raise StoppedError(response.error)
-        if response.steps is None:
-            self.unsupported[event.do] = response.unsupported or ""
-            self.executed.pop()
-            return
+        return response
+
+    def _note_effects(self, event: ClusterEvent, message: Message | None, steps: Sequence[TraceStep]) -> None:
         if message is not None:
             self.messages.arrive(message)
         else:
@@ -345,11 +396,14 @@ class AdapterCluster:
         if event.crash_after is not None:
             self.crashed.add(event.server)
             self.clocks.stop(event.server)
+        self._record(self.executed[-1], steps)
+
+    def _check_duties(self) -> None:
         executed = self.executed[-1]
-        self._record(executed, response.steps)
         if self._is_judged and self.violation is None:
             known = len(self.duties.neglects)
-            self.duties.observe(len(self.executed) - 1, event, message, response.steps, self._view_after(executed))
+            view = self._view_after(executed)
+            self.duties.observe(len(self.executed) - 1, executed.event, executed.message, executed.steps, view)
             executed.deviations.extend(map(self.deviation_of, self.duties.neglects[known:]))
 
     def _view_after(self, executed: Executed) -> ReportedServer:

@@ -22,7 +22,7 @@ EventKind = Literal[
 ]
 Capability = Literal[
     "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
-    "lease_free_reads", "play", OptionalKind,
+    "lease_free_reads", "play", "own_timers", OptionalKind,
 ]  # fmt: skip
 Membership = Literal["voter", "learner", "removed"]
 
@@ -312,6 +312,8 @@ def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
         return f"the header's servers are {', '.join(header.servers)}, not those of the request"
     if "apply" in response.can and "applied" not in response.can:
         return 'the capability "apply" requires the capability "applied"'
+    if "own_timers" in response.can and "tick" not in response.can:
+        return 'the capability "own_timers" requires the capability "tick"'
     if "tick" in response.can and response.clock is None:
         return 'the capability "tick" requires the field "clock"'
     return ""

@@ -388,7 +388,8 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
     yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
     if "run" not in can:
-        yield SkippedPart("explorations", 'the adapter has no state hash ("run")')
+        reason = "the library owns its timers" if "own_timers" in can else 'the adapter has no state hash ("run")'
+        yield SkippedPart("explorations", reason)
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
         for (members, spares), reason in sorted(result.refused_sizes.items()):

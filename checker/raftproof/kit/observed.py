@@ -93,6 +93,13 @@ class ObservedServer:
     @property
     def capabilities(self) -> list[str]:
         can = [*self.server.can, *(name for name in OPTIONAL if hasattr(self.server, name))]
+        if not (self.knows("timeout") and self.knows("heartbeat")):
+            if not (self.knows("tick") and self.clock):
+                raise UsageError(
+                    f"{type(self.server).__name__} has no timers: expected the methods timeout and heartbeat, "
+                    "or the method advance_clock and the attribute declared_clock"
+                )
+            can += [name for name in ("tick", "own_timers") if name not in can]
         return [*can, "pending_writes"] if hasattr(self.server, "store") else can
 
     @property
@@ -106,6 +113,8 @@ class ObservedServer:
 
     def knows(self, do: str) -> bool:
         method = METHODS.get(do, do)
+        if do in ("timeout", "heartbeat"):
+            return getattr(type(self.server), do) is not getattr(Server, do)
         return do in ("deliver", "restart", *WRITE_REQUESTS) or (method in ARGUMENTS and hasattr(self.server, method))
 
     def take(self, request: Mapping[str, Any]) -> None:

@@ -122,6 +122,9 @@ class Server(ABC):
     after a crash, and treats any exception as a failure of the library. Your methods send messages through `self.host`.
     For the formats of states, entries and messages, see docs/reference/traces.md.
 
+    Time passes in one of two ways. If the application fires the library's timers, define `timeout` and `heartbeat`. If
+    the library owns its timers, define only `advance_clock()`, which lets one tick pass, and set `declared_clock`.
+
     To test more of the library's features, define any of these optional methods:
 
     - `applied()`: return all entries that the state machine has applied.
@@ -204,13 +207,13 @@ class Server(ABC):
     def crash(self) -> None:
         """Discard all volatile state, keeping only the disk."""
 
-    @abstractmethod
     def timeout(self) -> None:
-        """Let the election timer expire."""
+        """Let the election timer expire. If the library owns its timers, define `advance_clock` instead."""
+        raise NotImplementedError
 
-    @abstractmethod
     def heartbeat(self) -> None:
-        """Let the heartbeat timer expire."""
+        """Let one heartbeat interval pass. If the library owns its timers, define `advance_clock` instead."""
+        raise NotImplementedError
 
     @abstractmethod
     def propose(self, value: str) -> None:

@@ -76,7 +76,7 @@ class RunHistory:
         self.can = can
         self.makes_calls = "unreachable" in can
         self.options = options
-        self.clock = clock if options.ticks else None
+        self.clock = clock if options.ticks or "own_timers" in can else None
         self.views: dict[str, ReportedServer] = {}
         self.down: set[str] = set()
         self.started: dict[str, int] = defaultdict(lambda: -1)

@@ -118,7 +118,7 @@ def saved_schedule(
     """Return the first `end` events of a run, with their story and the marks of its steps."""
     cluster, standstill = run
     setup = cluster.setup
-    pauses = sum(event.do in PAUSE_EVENTS for event in cluster.events[:end])
+    requests = [*cluster.request_counts, len(cluster.requests)][end]
     has_failed = violation.rule in (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
     steps = [
         saved_step(step, marks.get(step.number, ()), has_failed and step is story[-1]) for step in story if step.number
@@ -136,7 +136,7 @@ def saved_schedule(
         trace=tuple(step.reported for step in story if step.reported),
         spares=setup.spares,
         options=setup.options,
-        requests=tuple(cluster.requests[: 1 + end - pauses]),
+        requests=tuple(cluster.requests[:requests]),
         story=tuple(steps),
         down=standstill.down if standstill else None,
         recovery_start=steps_until(story, standstill.start) if standstill else None,

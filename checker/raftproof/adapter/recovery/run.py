@@ -79,7 +79,7 @@ class Recovery:
 
     def __init__(self, cluster: AdapterCluster, down: tuple[str, ...], patience: int) -> None:
         self._cluster = cluster
-        self._schedule = (RunningTimers if cluster.setup.options.ticks else FiredTimers)(cluster, down)
+        self._schedule = (RunningTimers if cluster.has_ticks else FiredTimers)(cluster, down)
         self._goals = RecoveryGoals(self._schedule)
         self._patience = patience
         self._start = len(cluster.executed)

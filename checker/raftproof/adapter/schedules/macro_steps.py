@@ -106,11 +106,23 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempt
         state = cluster.states[server]
         return state.role == "leader" and (before.role != "leader" or state.term > before.term)
 
-    for _ in range(attempts):
+    for attempt in range(attempts):
+        for follower in loyal_followers(cluster, server, group) if attempt else ():
+            waiting = len(cluster.messages.waiting)
+            cluster.execute_at("timeout", follower)
+            del cluster.messages.waiting[waiting:]
         cluster.execute_at("timeout", server)
         if has_won() or any(has_won() for _ in deliver_until_quiet(cluster, group)):
             return True
     return False
+
+
+def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:
+    """Return the followers that may refuse a candidate only because their clocks have stood still (thesis 4.2.3)."""
+    if not cluster.made_of_ticks:
+        return []
+    others = (server for server in group if server != candidate and server not in cluster.crashed)
+    return [server for server in others if cluster.states[server].role == "follower"]
 
 
 def replicate(

@@ -62,7 +62,10 @@ class TapeSearch:
         self._generator = part.generator(runs.rng)
         self._earlier_corpus = runs.batch.corpus or Corpus()
         self._corpus = self._earlier_corpus.copy()
-        self._kit = KitPlayer(runs.adapter, self._count_played) if "play" in part.capabilities.can else None
+        can = part.capabilities.can
+        # A kit cannot replace a timeout by ticks.
+        can_play = "play" in can and (part.setup.options.ticks or "own_timers" not in can)
+        self._kit = KitPlayer(runs.adapter, self._count_played) if can_play else None
         self._suspects = set(runs.batch.knowledge.suspects)
         self._waiting: list[tuple[Tape, PlayedTape]] = []
         """The suspicious tapes that have not been followed up yet."""

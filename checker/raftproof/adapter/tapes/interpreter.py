@@ -13,6 +13,7 @@ from raftproof.adapter.cluster import AdapterCluster, Executed
 from raftproof.adapter.network import Link
 from raftproof.adapter.protocol import ClusterEvent, EventKind, Membership
 from raftproof.adapter.recovery import find_blocked_set, last_position, must_recover, removed_servers
+from raftproof.adapter.schedules.macro_steps import loyal_followers
 from raftproof.adapter.tapes.operations import (
     EVERYONE,
     FAILS_CALLS,
@@ -264,7 +265,12 @@ class TapeInterpreter:
                 if self._tick_clocks(list(cluster.clocks.order), Milestone.ELECTION):
                     return
             return
-        for _ in range(attempts):
+        reached = [other for other in cluster.servers if (server, other) not in self._cut]
+        for attempt in range(attempts):
+            for follower in loyal_followers(cluster, server, reached) if attempt and not self._leads(server) else ():
+                waiting = len(cluster.messages.waiting)
+                self._request("timeout", follower)
+                del cluster.messages.waiting[waiting:]
             if not self._leads(server) and self._request("timeout", server) and not self._leads(server):
                 self._run(server, MAX_RUN_EVENTS, Milestone.ELECTION)
 

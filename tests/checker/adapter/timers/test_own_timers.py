@@ -1,0 +1,62 @@
+"""A library that owns its timers implements only the tick. The judge makes timeouts and heartbeats out of ticks."""
+
+import pytest
+
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import AdapterError, ClusterSetup
+from raftproof.adapter.recovery import recover
+from raftproof.adapter.reference import ReferenceServer
+from raftproof.adapter.reference_timers import HEARTBEAT_TICKS
+from raftproof.kit import Server
+from tests.checker.adapter.duties.variants import adapter_of
+
+
+class OnlyTicks(ReferenceServer):
+    can = ("crash_after",)
+    timeout = Server.timeout
+    heartbeat = Server.heartbeat
+
+    def start(self) -> None:
+        self.host.ticks = True
+        super().start()
+
+    def advance_clock(self) -> None:
+        if expired := self.timers.advance(self.server, self.raft.configuration(self.server)):
+            getattr(ReferenceServer, expired)(self)
+
+
+def test_a_timeout_lasts_until_the_campaign_and_a_heartbeat_for_one_interval() -> None:
+    adapter = adapter_of(OnlyTicks)
+    cluster = ScriptedCluster(adapter)
+    cluster.elect("2", "123")
+    timers = adapter.members["2"].server.timers
+    elected_at = timers.now
+    cluster.ask("heartbeat", "2")
+    assert cluster.leaders().keys() == {"2"}
+    assert timers.now == elected_at + HEARTBEAT_TICKS
+    assert not cluster.validator.deviations
+
+
+def test_a_recovery_runs_all_clocks_at_the_same_speed() -> None:
+    adapter = adapter_of(OnlyTicks)
+    assert recover(AdapterCluster(adapter, ClusterSetup()), tests_leader=False) is None
+    assert len({member.server.timers.now for member in adapter.members.values()}) == 1
+
+
+@pytest.mark.parametrize("can", [(), ("lease_free_reads",)])
+def test_no_lease_is_tested_once_a_clock_has_run_alone(can: tuple[str, ...]) -> None:
+    cluster = AdapterCluster(adapter_of(OnlyTicks, can=can), ClusterSetup())
+    cluster.execute_at("timeout", "1")
+    assert cluster.execute_at("read", "1") == bool(can)
+
+
+def test_a_crash_within_a_timeout_follows_its_ticks() -> None:
+    cluster = AdapterCluster(adapter_of(OnlyTicks), ClusterSetup())
+    cluster.execute_at("timeout", "1", crash_after=0)
+    assert (cluster.crashed, cluster.states["1"].term) == ({"1"}, 1)
+
+
+def test_a_server_needs_one_kind_of_timers() -> None:
+    with pytest.raises(AdapterError, match="expected the methods timeout and heartbeat, or the method advance_clock"):
+        AdapterCluster(adapter_of(OnlyTicks, declared_clock={}), ClusterSetup())
