@@ -57,6 +57,7 @@ typedef enum {
     KIT_HEARTBEAT_RESPONSE,
     KIT_INSTALL_SNAPSHOT,
     KIT_TIMEOUT_NOW,
+    KIT_FETCH, // a follower asks for the entries after `index`, where its entry has the term `index_term`
 } KitMessageType;
 
 // A message. The judge sees the fields that its type has. The receiver gets all of them back.
@@ -89,6 +90,18 @@ typedef struct {
     KitSet votes;
     uint64_t match[KIT_MAX_SERVERS + 1];
 } KitState;
+
+// The last vote that a server has sent or given to itself, for a library that hides or reuses its own variable. Keep it
+// in `storage`, so that it outlives crashes, and assign both fields for each such vote.
+typedef struct {
+    uint64_t term;
+    int candidate;
+} KitObservedVote;
+
+// Returns the server's vote in its current term, or 0 if it has not voted in that term.
+static inline int kit_vote_in_term(KitObservedVote vote, uint64_t term) {
+    return vote.term == term ? vote.candidate : 0;
+}
 
 // The simulated disk. Change it only with the kit_save_ functions.
 typedef struct {

@@ -20,6 +20,7 @@ static const char *const MESSAGE_TYPES[] = {
     "HeartbeatResponse",
     "InstallSnapshot",
     "TimeoutNow",
+    "Fetch",
 };
 
 // Requests
@@ -289,6 +290,7 @@ void kit_put_message(const KitMessage *message, KitMembers members_before, uint6
     switch (message->type) {
     case KIT_REQUEST_VOTE:
     case KIT_PRE_VOTE:
+    case KIT_FETCH:
         kit_put_number(",\"last_index\":", message->index);
         kit_put_number(",\"last_term\":", message->index_term);
         break;

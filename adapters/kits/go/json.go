@@ -188,7 +188,7 @@ func isSame(a, b Entry) bool {
 func (n names) message(id int, from, to ID, m Message) json.RawMessage {
 	out := map[string]any{"id": id, "type": m.Type, "from": n.of(from), "to": n.of(to), "term": m.Term}
 	switch m.Type {
-	case "RequestVote", "PreVote":
+	case "RequestVote", "PreVote", "Fetch":
 		out["last_index"], out["last_term"] = m.Index, m.IndexTerm
 	case "RequestVoteResponse", "PreVoteResponse":
 		out["granted"] = m.OK

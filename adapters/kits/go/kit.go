@@ -130,12 +130,30 @@ type Entry struct {
 type Message struct {
 	Type string
 	Term uint64
-	// The last entry of a candidate, the one before Entries, the last one of a snapshot, or one that is known to match.
+	// The last entry of a candidate, a Fetch or a snapshot, the one before Entries, or one that is known to match.
 	Index, IndexTerm uint64
 	Entries          []Entry
 	Commit           uint64
 	OK               bool     // granted, or success
 	Members          *Members // of a snapshot
+}
+
+// An ObservedVote is the last vote that a server has sent or given to itself, for a library that hides or reuses its
+// own variable.
+type ObservedVote struct {
+	term      uint64
+	candidate ID
+}
+
+// Record remembers a vote.
+func (v *ObservedVote) Record(term uint64, candidate ID) { *v = ObservedVote{term, candidate} }
+
+// InTerm returns the server's vote in its current term, or 0 if it has not voted in that term.
+func (v *ObservedVote) InTerm(term uint64) ID {
+	if term != v.term {
+		return 0
+	}
+	return v.candidate
 }
 
 // A Host is the surroundings of a server.

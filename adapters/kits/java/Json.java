@@ -44,6 +44,10 @@ final class Json extends LinkedHashMap<String, Object> {
         return message("AppendEntriesResponse", term, "success", success, "index", success ? index : 0);
     }
 
+    static Json fetch(long term, long lastIndex, long lastTerm) {
+        return message("Fetch", term, "last_index", lastIndex, "last_term", lastTerm);
+    }
+
     static Json snapshot(long term, long index, long indexTerm) {
         return message("InstallSnapshot", term, "index", index, "index_term", indexTerm);
     }

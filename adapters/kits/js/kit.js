@@ -9,7 +9,7 @@ const { Cluster } = require("./cluster");
 const { EventLoopServer } = require("./event_loop");
 const { catchUncaught, reportFailure } = require("./failures");
 const { serialized } = require("./member");
-const { Server } = require("./server");
+const { ObservedVote, Server } = require("./server");
 
 /**
  * Respond to the requests on stdin, until it ends. The library's own output goes to stderr.
@@ -40,4 +40,4 @@ async function serve(library) {
   }
 }
 
-module.exports = { EventLoopServer, Server, serialized, serve };
+module.exports = { EventLoopServer, ObservedVote, Server, serialized, serve };

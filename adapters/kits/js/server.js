@@ -54,4 +54,20 @@ class Server {
   }
 }
 
-module.exports = { Server };
+/** The last vote that a server has sent or given to itself, for a library that hides or reuses its own variable. */
+class ObservedVote {
+  term = 0;
+  candidate = null;
+
+  record(term, candidate) {
+    this.term = term;
+    this.candidate = candidate;
+  }
+
+  /** Return the server's vote in its current term, or null if it has not voted in that term. */
+  inTerm(term) {
+    return term === this.term ? this.candidate : null;
+  }
+}
+
+module.exports = { ObservedVote, Server };

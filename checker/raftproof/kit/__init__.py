@@ -12,6 +12,6 @@ The kit implements the protocol of docs/reference/adapter-protocol.md. `raftproo
 
 from raftproof.kit.cluster import Cluster, serve
 from raftproof.kit.event_loop import EventLoopServer, LibraryTiming
-from raftproof.kit.server import Host, Json, Server
+from raftproof.kit.server import Host, Json, ObservedVote, Server
 
-__all__ = ["Cluster", "EventLoopServer", "Host", "Json", "LibraryTiming", "Server", "serve"]
+__all__ = ["Cluster", "EventLoopServer", "Host", "Json", "LibraryTiming", "ObservedVote", "Server", "serve"]

@@ -59,22 +59,24 @@ FAILURES = (Exception, SystemExit)
 
 
 class Messages:
-    """Sent messages, by id. With a dumper, equal messages have the same id."""
+    """Sent messages and their descriptions, by id. With a dumper, equal messages have the same id."""
 
     def __init__(self, dumper: Dumper | None = None) -> None:
         self.sent: list[Sent] = []
+        self.described: list[Json] = []
         self._dumper = dumper
         self._ids: dict[bytes, int] = {}
 
-    def add(self, sent: Sent) -> int:
-        id = (
-            self._ids.setdefault(self._dumper.text(sent, "a message"), len(self.sent))
-            if self._dumper
-            else len(self.sent)
-        )
+    def add(self, sent: Sent, description: Json) -> Json:
+        """Store a message with its sender's description, and return the message as steps report it."""
+        id = len(self.sent)
+        if self._dumper:
+            key = self._dumper.text(sent, "a message") + msgspec.json.encode(description)
+            id = self._ids.setdefault(key, id)
         if id == len(self.sent):
             self.sent.append(sent)
-        return id
+            self.described.append({**description, "from": sent.sender, "to": sent.to, "id": id})
+        return dict(self.described[id])
 
 
 class ObservedServer:
@@ -250,9 +252,9 @@ class ObservedServer:
         }
         step = {"server": host.name, "event": event, "state": self._state}
         if event == "receive":
-            step["message"] = self._described(request["message"])
+            step["message"] = dict(self._messages.described[request["message"]])
         step |= {name: value for name, value in effects.items() if value}
-        step["sends"] = [self._described(self._messages.add(sent)) for sent in host.sent]
+        step["sends"] = [self._messages.add(sent, self._described(sent.message)) for sent in host.sent]
         has_effect = state != self._state or host.sent or any(effects.values())
         return [step] if has_effect or event not in QUIET_EVENTS else []
 
@@ -283,14 +285,13 @@ class ObservedServer:
         change = change_of(log, self._log)
         return [step | {"log": change} if change else step]
 
-    def _described(self, id: int) -> Json:
-        sender, to, message = self._messages.sent[id]
+    def _described(self, message: Any) -> Json:
         description: object = self._describe(message)
         if not isinstance(description, dict):  # such as a message of `raftproof.testing`
             description = msgspec.to_builtins(description)
         if not isinstance(description, dict):
             raise UsageError(f'describe() returned {description!r}: expected a dict with a "type" and a "term"')
-        return {**description, "from": sender, "to": to, "id": id}
+        return description
 
 
 def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:

@@ -3,6 +3,7 @@
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple
 
 Json = dict[str, Any]
@@ -98,7 +99,8 @@ class Host:
 
         Args:
             read: The read's name, which raftproof passed to your `Server.read` method to start the read.
-            applied: The number of entries that the state machine had applied when it served the read.
+            applied: The number of entries that the state machine had applied when it served the read. If this server
+                relays the result of another server, such as the leader, count the entries of that server.
         """
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
@@ -111,6 +113,27 @@ class Host:
         """
         if self._effects_left >= 0:
             self.refused.append(request)
+
+
+@dataclass
+class ObservedVote:
+    """The last vote that a server has sent or given to itself, for a library that hides or reuses its own variable.
+
+    Call `record` for each such vote, and report `in_term` as the vote in `Server.state`. Keep the object across
+    crashes.
+    """
+
+    term: int = 0
+    candidate: str | None = None
+
+    def record(self, term: int, candidate: str) -> None:
+        """Remember that the server has voted for `candidate` in `term`."""
+        self.term = term
+        self.candidate = candidate
+
+    def in_term(self, term: int) -> str | None:
+        """Return the server's vote in its current `term`, or None if it has not voted in that term."""
+        return self.candidate if term == self.term else None
 
 
 class Server(ABC):
@@ -253,4 +276,7 @@ class Server(ABC):
 
     @abstractmethod
     def describe(self, message: Any) -> Json:
-        """Describe a message for the trace: return its type, term and other fields, but not its sender or receiver."""
+        """Describe a message for the trace: return its type, term and other fields, but not its sender or receiver.
+
+        raftproof calls this method on the sender, at the end of the step that sends the message.
+        """

@@ -73,6 +73,7 @@ pub enum Body {
     PreVoteResponse { granted: bool, commit: u64, commit_term: u64 },
     AppendEntries { prev_index: u64, prev_term: u64, entries: Vec<Entry>, commit: u64 },
     AppendEntriesResponse { success: bool, index: u64 },
+    Fetch { last_index: u64, last_term: u64 },
     Heartbeat { commit: u64 },
     HeartbeatResponse,
     InstallSnapshot { index: u64, index_term: u64, configuration: Option<Members> },

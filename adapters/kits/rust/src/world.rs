@@ -152,6 +152,7 @@ fn classify(body: Body) -> (usize, bool, String) {
         Body::HeartbeatResponse => (7, false),
         Body::InstallSnapshot { .. } => (8, false),
         Body::TimeoutNow => (9, false),
+        Body::Fetch { .. } => return (10, false, "Fetch".into()),
         Body::Other { what, .. } => return (10, false, what),
     };
     (kind, is_ok, String::new())
