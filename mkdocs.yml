@@ -89,6 +89,7 @@ nav:
       - Traces: reference/traces.md
       - The adapter protocol: reference/adapter-protocol.md
       - Adapter kits: reference/kits.md
+      - Designs: reference/designs.md
       - Guards: reference/guards.md
       - Duties: reference/duties.md
       - Tapes: reference/tapes.md

@@ -36,7 +36,7 @@ from raftproof.findings.budget import SuiteProgress, require_valid_budget
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.model import Network
-from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.errors import InconclusiveError, NoResponseError
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.raft.bounds import Bounds
@@ -139,8 +139,10 @@ def judge_adapter(
                 require_importable(adapter)
             try:
                 capabilities = capabilities_of(adapter, setup.resized(servers or 3))
-            except InconclusiveError as error:
+            except NoResponseError as error:
                 return without_response(adapter, f"{error}; does the adapter flush its output after each line?")
+            except InconclusiveError as error:
+                return without_response(adapter, f"{error}; see `raftproof docs reference/designs`")
             if explore is not None:
                 plan = replace(plan, single=single_exploration(explore, capabilities, setup.network, max_states))
             suite = AdapterSuite(adapter, capabilities, plan, progress)

@@ -13,7 +13,7 @@ from raftproof.adapter.clocks import (
     duration_of,
     infer_timer,
 )
-from raftproof.adapter.descriptions import describe_event
+from raftproof.adapter.descriptions import describe_difference, describe_event
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.duties.history import RunHistory
 from raftproof.adapter.duties.monitor import DutyMonitor, Neglect
@@ -47,7 +47,7 @@ from raftproof.oracle.steps import (
     WriteEvent,
 )
 from raftproof.oracle.trace.safety import SafetyValidator
-from raftproof.oracle.trace.validator import TraceValidator, without_id
+from raftproof.oracle.trace.validator import TraceValidator
 from raftspec import properties
 
 Checks = Literal["specification", "properties", "nothing"]
@@ -532,8 +532,10 @@ def mismatch(event: ClusterEvent, steps: Sequence[TraceStep], delivered: Message
             return "the step reports a different read from the one requested"
         if step.message is not None and delivered is not None:
             received += 1
-            if received > 1 or (step.message != delivered and without_id(step.message) != without_id(delivered)):
-                return "the step reports a different message from the one delivered"
+            if received > 1:
+                return 'expected at most one "receive" step'
+            if step.message != delivered and (difference := describe_difference(step.message, delivered)):
+                return f"the step reports a different message from the one delivered: {difference}"
     needed = "start" if do == "restart" else do
     if (do == "restart" or do in WRITE_EVENTS) and [step.event for step in steps].count(needed) != 1:  # type: ignore[arg-type]
         return f'expected exactly one "{needed}" step'

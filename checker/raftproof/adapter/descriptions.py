@@ -4,6 +4,8 @@ import zlib
 from collections.abc import Iterator, Mapping
 from typing import get_args
 
+import msgspec
+
 from raftproof.adapter.protocol import ClusterEvent, EventKind
 from raftproof.oracle.steps import (
     EVENTS,
@@ -67,6 +69,18 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
     if event.crash_after is not None:
         text += f", and crashes after {counted(event.crash_after, 'effect')}"
     return text
+
+
+def describe_difference(received: Message, sent: Message) -> str:
+    """Name the first field in which a received message differs from the sent one, or return "". Ids may differ."""
+    if type(received) is not type(sent):
+        return f'its "type" is {type(received).__name__}, but was {type(sent).__name__} when it was sent'
+    for field in msgspec.structs.fields(sent):
+        values = (getattr(received, field.name), getattr(sent, field.name))
+        if field.name != "id" and values[0] != values[1]:
+            now, before = (msgspec.json.encode(value).decode() for value in values)
+            return f'its "{field.encode_name}" is {now}, but was {before} when it was sent'
+    return ""
 
 
 def describe_step(step: TraceStep) -> str:

@@ -114,17 +114,20 @@ class QuestionScripts:
         return WorkingCluster(cluster, leader, [server for server in cluster.servers if server != leader])
 
     def begin_again(self) -> None:
-        self.empty()
+        first_terms = self.empty()
         with suppress(*FAILURES):  # the next question reports them
             self.committed()
-        self.empty()
+        for server, term in self.empty().items():
+            expect(term == first_terms.get(server), f"{server} starts with the term of an earlier run")
 
-    def empty(self) -> None:
+    def empty(self) -> dict[str, int]:
+        """Check that all servers start without entries and votes, and return their terms."""
         response = ask_adapter(self.adapter, self.setup.request())
         expect(response.steps, f"no server starts: {response.error or response.unsupported}")
-        for step in response.steps or ():
-            if step.event == "start":
-                expect(not (step.state.term or step.state.last), f"{step.server} starts with a term or entries")
+        states = {step.server: step.state for step in response.steps or () if step.event == "start"}
+        for server, state in states.items():
+            expect(not (state.vote or state.last), f"{server} starts with a vote or entries")
+        return {server: state.term for server, state in states.items()}
 
     def deterministic(self) -> None:
         first, second = (map(step_in_words, self.working().cluster.steps) for _ in range(2))
@@ -213,9 +216,11 @@ class QuestionScripts:
         expect("pending_writes" in self.begin().can, "the writes complete at once", NotApplicableError)
         cluster = self.begin(self.setup._replace(options=ClusterOptions(pending_writes=True)))
         cluster.stalled.add("1")
+        first_term = cluster.states["1"].term
         steps = cluster.steps_of("timeout", "1")
-        if cluster.states["1"].term:  # a library may ask for pre-votes first
-            expect(any(step.pending for step in steps), '1 begins a term, but reports no "pending" write')
+        if cluster.states["1"].term > first_term:  # a library may ask for pre-votes first
+            is_written = any(step.pending or step.disk for step in steps)
+            expect(is_written, '1 begins a term, but reports no "pending" write and no "disk"')
         cluster.stalled.clear()
         cluster.expect_recovery("with pending writes")
         expect(any(step.disk for step in cluster.steps), 'writes have completed, but no step reports its "disk"')
@@ -365,7 +370,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.begin_again,
         "Does begin start an empty cluster each time?",
-        "delete all servers, disks and messages; count terms and indexes from the end of the library's bootstrap",
+        "delete all servers, disks and messages; count indexes from the end of the library's bootstrap",
     ),
     Question(
         QuestionScripts.committed,

@@ -14,6 +14,7 @@ FINDING_NOUNS: Mapping[FaultClass, str] = {
     "safety": "safety violation",
     "panic": "failure",
     "standstill": "liveness violation",
+    "adapter": "adapter fault",
     "deviation": "deviation",
 }
 

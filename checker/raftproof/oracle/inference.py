@@ -10,7 +10,7 @@ no legal step, because the change can still be applied later.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import Append, Fact, StepViolation
@@ -28,10 +28,28 @@ FROM_LEADER = frozenset([msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot])
 OF_ANY_TERM = frozenset([*PRE_VOTES, msg.Other])
 
 
-Content = Append | int | None
+class LeaderNotice(NamedTuple):
+    """The content of a leader's message of type Other: the leader's term, and its log when it was elected."""
+
+    term: int
+    log: SpecLog
+
+    @classmethod
+    def from_leader(cls, leader: SpecServer) -> "LeaderNotice":
+        log = leader.log
+        has_own_entries = log.term_at(log.last) == leader.current_term
+        return cls(leader.current_term, log.cut(log.firsts[-1] - 1) if has_own_entries else log)
+
+    def lacks(self, index: int, term: int) -> bool:
+        """Return whether the leader has never had, and will never have, an entry of `term` at `index`."""
+        return term < self.term and not self.log.contains(index, term)
+
+
+Content = Append | LeaderNotice | int | None
 """What the oracle knows about a message beyond its fields.
 
-This is an `Append` for a message from a leader, or the sender's term for a message that may announce a commit index.
+This is an `Append` or a `LeaderNotice` for a message from a leader, or else the sender's term for a message that may
+announce a commit index.
 """
 
 
@@ -93,9 +111,10 @@ def receive(sequence: ActionSequence, step: TraceStep, message: Any, content: Co
     if type(content) is Append:
         if content.term == sequence.now.current_term:
             receive_append(sequence, step, message, content)
-    elif kind is msg.AppendEntriesResponse:
-        if message.success:
-            sequence.count_acknowledgement(message.sender, message.term, message.index)
+    elif kind is msg.AppendEntriesResponse and message.success:
+        sequence.count_acknowledgement(message.sender, message.term, message.index)
+    elif kind is msg.Fetch and sequence.now.log.contains(message.last_index, message.last_term):
+        sequence.count_acknowledgement(message.sender, message.term, message.last_index)
     elif kind is msg.RequestVote:
         receive_vote_request(sequence, step, message)
     elif kind is msg.PreVote:
@@ -103,8 +122,9 @@ def receive(sequence: ActionSequence, step: TraceStep, message: Any, content: Co
     elif kind is msg.RequestVoteResponse and message.granted:
         sequence.count_vote(message.sender, message.term)
     if kind in MAY_TELL_COMMIT and step.state.commit == message.commit > sequence.now.commit_index:
-        told = Fact("told", (message.commit, message.commit_term, content))
-        sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=content)
+        term = content.term if type(content) is LeaderNotice else content
+        told = Fact("told", (message.commit, message.commit_term, term))
+        sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=term)
 
 
 def receive_vote_request(sequence: ActionSequence, step: TraceStep, message: msg.RequestVote) -> None:
@@ -382,11 +402,8 @@ def check_sent(sequence: ActionSequence, message: Any, content: Content = None) 
         append = content or content_of(message, sequence.now)
         assert isinstance(append, Append)
         sequence.send(append)
-    elif kind is msg.AppendEntriesResponse:
-        matched = sequence.acknowledged_in(term)
-        if message.success and message.index > matched:
-            reason = f"it acknowledges index {message.index}, but its log matches up to {matched}"
-            sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledged index"))
+    elif kind is msg.AppendEntriesResponse or kind is msg.Fetch:
+        check_position(sequence, message)
     elif kind in MAY_TELL_COMMIT:
         if message.commit or message.commit_term:
             sequence.take("TellCommitted", i=message.commit)
@@ -396,6 +413,19 @@ def check_sent(sequence: ActionSequence, message: Any, content: Content = None) 
         sequence.send_heartbeat(message.to, term, message.commit)
     elif kind is msg.InstallSnapshot:
         check_snapshot(sequence, message)
+
+
+def check_position(sequence: ActionSequence, message: msg.AppendEntriesResponse | msg.Fetch) -> None:
+    """Check the position in its log that a follower reports to the leader."""
+    if type(message) is msg.AppendEntriesResponse:
+        matched = sequence.acknowledged_in(sequence.now.current_term)
+        if message.success and message.index > matched:
+            reason = f"it acknowledges index {message.index}, but its log matches up to {matched}"
+            sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledged index"))
+    elif type(message) is msg.Fetch and not sequence.now.log.contains(message.last_index, message.last_term):
+        entry = f"entry {message.last_index} of term {message.last_term}"
+        reason = f"it fetches the entries after {entry}, but its log is {sequence.now.log}"
+        sequence.deviate(StepViolation("HandleAppendEntries", reason, "fetched position"))
 
 
 def is_refusal(message: msg.Message) -> bool:

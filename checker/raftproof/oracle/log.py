@@ -57,6 +57,10 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
             return 0
         return self.terms[bisect_right(self.firsts, index) - 1]
 
+    def contains(self, index: int, term: int) -> bool:
+        """Return whether the log has an entry of `term` at `index`. Every log has the term 0 at index 0."""
+        return index <= self.last and self.term_at(index) == term
+
     def entry(self, index: int) -> LogEntry:
         """Return the entry at `index`, or a placeholder with term 0 if there is no such entry."""
         return LogEntry(self.term_at(index), self.change_at(index))

@@ -162,6 +162,16 @@ class AppendEntriesResponse(MessageBase, frozen=True, tag=True):
     index: Number = 0
 
 
+class Fetch(MessageBase, frozen=True, tag=True):
+    """A follower asks for the entries after its entry at `last_index`, which is of `last_term`.
+
+    The request acknowledges the entries up to `last_index` only if the leader's log contains the same entry.
+    """
+
+    last_index: Number
+    last_term: Number
+
+
 class Heartbeat(MessageBase, frozen=True, tag=True):
     """A heartbeat without a position in the log: entries up to `commit` are committed, and the receiver has them."""
 
@@ -190,7 +200,8 @@ class TimeoutNow(MessageBase, frozen=True, tag=True):
 class Other(MessageBase, frozen=True, tag=True):
     """Any other message. Except for its term, it must have no effect that is impossible without it.
 
-    The exception is a committed entry that it tells: `commit` and `commit_term` as in RequestVote.
+    There are two exceptions. It may announce a committed entry, with `commit` and `commit_term` as in RequestVote. And
+    if it comes from the leader, its receiver may delete entries that the leader does not have.
     """
 
     what: str = ""
@@ -205,6 +216,7 @@ Message = (
     | PreVoteResponse
     | AppendEntries
     | AppendEntriesResponse
+    | Fetch
     | Heartbeat
     | HeartbeatResponse
     | InstallSnapshot
@@ -213,8 +225,21 @@ Message = (
 )
 
 
+def acknowledged_index(message: Message) -> int | None:
+    """Return the index up to which the sender of `message` promises to keep its log, or None if it promises nothing.
+
+    A Fetch that names an entry of an older term is no promise: that entry may diverge from the leader's log, and no
+    leader may commit it by counting.
+    """
+    if type(message) is AppendEntriesResponse and message.success:
+        return message.index
+    if type(message) is Fetch and message.last_term == message.term:
+        return message.last_index
+    return None
+
+
 class TraceHeader(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """The first line. `servers` has the first configuration; all servers start with an empty log in term 0.
+    """The first line. `servers` has the first configuration; all servers start with an empty log.
 
     `network` says which faults the messages may have. `configuration_from` says when a server
     begins to use a new configuration: when the entry is "applied" (etcd) or "appended" (thesis). With

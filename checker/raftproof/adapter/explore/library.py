@@ -135,7 +135,11 @@ class Library:
         self.can = frozenset(begun.can)
         self.names = names
         self.reports_applied = "applied" in self.can
-        self.viewer = Viewer(names, len(self.header.servers), self.reports_applied)
+        voters = len(self.header.servers)
+        first_term = max((step.state.term for step in begun.steps or () if step.event == "start"), default=0)
+        if voters == 1:  # a sole voter may lead the term in which it starts
+            first_term = max(0, first_term - 1)
+        self.viewer = Viewer(names, voters, self.reports_applied, first_term)
         self.states: dict[tuple[str, str], LibraryState] = {}
         self.calls = 0
         self.max_calls: int | None = None

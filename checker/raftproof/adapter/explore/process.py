@@ -135,16 +135,22 @@ class LibrarySteps:
 
     A *hidden* step changes a server's hash, but nothing that the specification or a bound sees. If a library numbers
     its messages, they never end. `max_hidden_steps` limits them for each server; without it, EndlessStateError aborts
-    the search after `ENDLESS_HIDDEN_STEPS`.
+    the search after `ENDLESS_HIDDEN_STEPS`. For `remembers_past`, see `ServerValidator`.
     """
 
     def __init__(
-        self, library: Library, bounds: Bounds, allow: Collection[str], max_hidden_steps: int | None = None
+        self,
+        library: Library,
+        bounds: Bounds,
+        allow: Collection[str],
+        max_hidden_steps: int | None = None,
+        remembers_past: bool = False,
     ) -> None:
         self._max_hidden_steps = max_hidden_steps
         self.library = library
         self.bounds = bounds
-        self.validator = ServerValidator(library.header, library.names[bounds.servers :], allow)
+        self.remembers_past = remembers_past
+        self.validator = ServerValidator(library.header, library.names[bounds.servers :], allow, remembers_past)
         self.failure: Exception | None = None
         self._nodes: dict[tuple[LibraryState, int, int | None, int], LibraryNode] = {}
         self._messages: dict[tuple[str | int | None, Content, bool, EventKind | None], LibraryMessage] = {}
@@ -299,13 +305,14 @@ class LibrarySteps:
     def _is_beyond_terms(self, before: core.ServerState, report: ReportedSteps) -> bool:
         for step in report.steps:
             state = step.state
-            if state.term > self.bounds.terms:
+            term = self.library.viewer.model_term(state.term)
+            if term > self.bounds.terms:
                 return True
             # A server that has the new term from a message has started no election, in any role and with any vote.
             message = step.message
             is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
-            campaigns = state.term > before.current_term and state.vote == step.server and not is_heard
-            if campaigns and not self._may_campaign(before.id, state.term):
+            campaigns = term > before.current_term and state.vote == step.server and not is_heard
+            if campaigns and not self._may_campaign(before.id, term):
                 return True
         return False
 
@@ -370,7 +377,8 @@ class LibrarySteps:
         """
         if (sender, to) not in self.bounds.cut and (to, sender) not in self.bounds.cut:
             return False
-        return not (isinstance(message, msg.RequestVote) and self.bounds.candidates.get(message.term + 1) == to)
+        next_term = self.library.viewer.model_term(message.term) + 1
+        return not (isinstance(message, msg.RequestVote) and self.bounds.candidates.get(next_term) == to)
 
 
 def forwarded_request(before: ModelNode, move: LibraryInput, received: EventKind | None) -> EventKind | None:

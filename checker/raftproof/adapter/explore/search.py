@@ -14,6 +14,7 @@ from raftproof.adapter.explore.dumps import growing_fields, multiplying_fields
 from raftproof.adapter.explore.library import Library, StepLimitError, TimeLimitError, UnsoundHashError
 from raftproof.adapter.explore.process import EndlessStateError, LibrarySteps
 from raftproof.adapter.explore.system import library_properties, library_system, node_of
+from raftproof.adapter.explore.views import Viewer
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup, begin_run
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.adapter.schedules.macro_steps import cut_off_committed_entries
@@ -109,6 +110,7 @@ class LibraryExploration:
         self._setup = ClusterSetup(options=options, network=bounds.network).resized(bounds.servers, bounds.spares)
         self._growing_fields: tuple[str, ...] | None = None
         self._model_violation = ""
+        self._remembers_past = False
         self._states = 0
         self._begin()
 
@@ -122,7 +124,7 @@ class LibraryExploration:
 
     def _new_steps(self) -> LibrarySteps:
         max_hidden_steps = None if self._growing_fields is None else MAX_HIDDEN_STEPS
-        return LibrarySteps(self._library, self._bounds, self._allowed, max_hidden_steps)
+        return LibrarySteps(self._library, self._bounds, self._allowed, max_hidden_steps, self._remembers_past)
 
     def explore(self, name: str = "", **options: Any) -> ExplorationSummary:
         """`options` are those of `raftproof.check`. Raises AdapterError, NoResponseError and KeyboardInterrupt."""
@@ -206,7 +208,7 @@ class LibraryExploration:
             run = self._lose_committed_entry(schedule) or run
         cluster = run.cluster
         unsafe = {guard for guard, deviation in cluster.validator.deviations.items() if deviation.is_unsafe}
-        if cluster.violation is None and found.error is None and ends_alike(cluster, found):
+        if cluster.violation is None and found.error is None and ends_alike(cluster, found, self._library.viewer):
             # The validator of traces remembers less than a whole state, so it does not see every violation.
             reason = f'"{properties.CATALOGUE[found.violated].description.removesuffix(".")}" is false now'
             cluster.violation = Violation(f"step {len(cluster.steps)}", str(cluster.steps[-1]), found.violated, reason)
@@ -214,6 +216,11 @@ class LibraryExploration:
             # No replay can show or shrink this violation. So look for its effects, too.
             self._model_violation = found.violated
             self._properties = [each for each in self._properties if each.name != found.violated]
+            self._begin()
+            return ""
+        if cluster.violation is None and found.error and unsafe <= self._allowed and not self._remembers_past:
+            # The replay knows the past of each server, which may be what allows the step.
+            self._remembers_past = True
             self._begin()
             return ""
         if cluster.violation is None and not (unsafe and found.error):
@@ -240,12 +247,14 @@ class LibraryExploration:
         return [Schedule(self._setup, events_of(self._steps, each)) for each in chosen]
 
 
-def ends_alike(cluster: AdapterCluster, found: Counterexample) -> bool:
+def ends_alike(cluster: AdapterCluster, found: Counterexample, viewer: Viewer) -> bool:
     """Return whether each server of a cluster has the term, the commit index and the log of the last state."""
     ends: Any = found.states[-1].processes
     for name, server in zip(cluster.servers, (node_of(end).server for end in ends), strict=True):
         state = cluster.states[name]
-        same_log = [entry.term for entry in cluster.logs[name]] == [entry.term for entry in server.log.entries]
-        if (state.term, state.commit) != (server.current_term, server.commit_index) or not same_log:
+        term = viewer.model_term(state.term)
+        log_terms = [viewer.model_term(entry.term) for entry in cluster.logs[name]]
+        same_log = log_terms == [entry.term for entry in server.log.entries]
+        if (term, state.commit) != (server.current_term, server.commit_index) or not same_log:
             return False
     return True

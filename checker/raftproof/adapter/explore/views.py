@@ -24,10 +24,12 @@ class Viewer:
         names: The name of each pid.
         voters: The number of first voters.
         reports_applied: Whether the steps report the state machine. Otherwise the committed entries count as applied.
+        first_term: The library's term before its first election.
     """
 
-    def __init__(self, names: Sequence[str], voters: int, reports_applied: bool) -> None:
+    def __init__(self, names: Sequence[str], voters: int, reports_applied: bool, first_term: int) -> None:
         self._names = names
+        self._first_term = first_term
         self._first_members = frozenset(range(voters))
         self._reports_applied = reports_applied
 
@@ -43,7 +45,7 @@ class Viewer:
         state = step.state
         server = core.ServerState(
             self.pid(step.server),
-            state.term,
+            self.model_term(state.term),
             None if state.vote is None else self.pid(state.vote),
             core.EMPTY_LOG.extended(entries),
             role=core.Role(state.role),
@@ -55,6 +57,10 @@ class Viewer:
         # The judge compares the applied entries with the log.
         machine = entries[: applied if self._reports_applied else state.commit]
         return ReportedView(log, ModelNode(server, core.durable(server), applied=machine))
+
+    def model_term(self, term: int) -> int:
+        """Return a term of the library as the model and its bounds count it: the first election is for term 1."""
+        return max(0, term - self._first_term)
 
     def pid(self, name: str) -> int:
         if name not in self._names:
@@ -72,7 +78,8 @@ class Viewer:
                 learners = frozenset(map(self.pid, entry.configuration.learners))
                 ever |= voters | learners
                 members = core.Configuration(voters, learners, ever - voters - learners - outgoing, outgoing or None)
-            entries.append(core.Entry(entry.term, None if entry.data is None else entry.data.encode(), members))
+            data = None if entry.data is None else entry.data.encode()
+            entries.append(core.Entry(self.model_term(entry.term), data, members))
         return tuple(entries)
 
 

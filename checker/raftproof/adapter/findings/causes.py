@@ -200,7 +200,7 @@ class CauseSearch:
 
     def _of_logs(self, ends: Sequence[StoryStep]) -> Iterator[Causes]:
         """Yield the deviations in the steps that have written the logs of some servers, and in the leaders' steps."""
-        writes = [step for end in ends for step in self._history(end) if step.log != step.old_log]
+        writes = [step for end in ends for step in self._history(end) if writes_log(step)]
         yield unsafe_in(writes, is_about_logs)
         yield unsafe_in(map(self._sender_of, writes), is_about_logs)
         elections = {step.number: step for step in map(self._election_behind, writes) if step}
@@ -226,7 +226,8 @@ class CauseSearch:
             step for step in own if step.before.vote != step.after.vote and term in (step.before.term, step.after.term)
         ]
         grants = [step for step in own if any(is_vote(sent) and sent.term == term for sent in step.sends)]
-        return unsafe_in(changes + grants, is_about_votes)
+        writes = [step for step in own if step.reported and step.reported.disk and step.after.term >= term]
+        return unsafe_in(changes + grants, is_about_votes) or unsafe_in(writes, named(["overwrite-a-promise"]))
 
     # Links between steps
 
@@ -265,9 +266,13 @@ def is_vote(message: msg.Message) -> bool:
 
 
 def acknowledges(step: StoryStep, index: int) -> bool:
-    return any(
-        isinstance(sent, msg.AppendEntriesResponse) and sent.success and sent.index >= index for sent in step.sends
-    )
+    return any((msg.acknowledged_index(sent) or 0) >= index for sent in step.sends)
+
+
+def writes_log(step: StoryStep) -> bool:
+    """Return whether a step changes its server's log, in memory or on disk."""
+    disk = step.reported.disk if step.reported else None
+    return step.log != step.old_log or (disk is not None and disk.log is not None)
 
 
 def contradicts(one: StoryStep, other: StoryStep) -> bool:

@@ -14,7 +14,7 @@ library evades the schedule.
 
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, Message
+from raftproof.oracle.steps import AppendEntries, Fetch, Message, acknowledged_index
 
 SERVERS = "12345"
 FOLLOWERS = "234"
@@ -94,9 +94,9 @@ def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
     acknowledged_by = set()
     for step in cluster.steps:
         message = step.message
-        if not isinstance(message, AppendEntriesResponse) or message.to != "1" or message.term != term:
+        if message is None or message.to != "1" or message.term != term:
             continue
-        if message.success and message.index > 0:
+        if acknowledged_index(message) or (isinstance(message, Fetch) and message.last_index):
             acknowledged_by.add(message.sender)
     for follower in FOLLOWERS:
         if any(entry.term == term for entry in cluster.logs[follower]):

@@ -26,7 +26,7 @@ from raftproof.adapter.tapes.operations import (
     Tape,
     TapeOperation,
 )
-from raftproof.oracle.steps import Message, PreVote, RequestVote, TraceConfiguration
+from raftproof.oracle.steps import Fetch, Message, Other, PreVote, RequestVote, TraceConfiguration
 
 MAX_WAITING = 64
 """Before each operation, the oldest messages above this number are lost."""
@@ -364,6 +364,8 @@ class TapeInterpreter:
     def _hold(self, _: str, low: int, high: int) -> None:
         """Keep the messages of some types waiting."""
         self._held_types = [kind for bit, kind in enumerate(MESSAGE_TYPES) if (high << 8 | low) >> bit & 1]
+        if Other in self._held_types:  # a bit of its own would change the meaning of saved tapes
+            self._held_types = [*self._held_types, Fetch]
 
     def _stall_disks(self, server: str, bits: int, flags: int) -> None:
         self._cluster.stalled = self._group(server, bits, flags)

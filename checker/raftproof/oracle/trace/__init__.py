@@ -5,6 +5,6 @@ raft library. Both ask three independent questions about a step:
 
 1. Can the received message arrive? See `network`.
 2. Do actions of the specification explain the step? See `raftproof.oracle`, `observed` and `guards`; for
-   pending writes, also `writes`.
+   pending writes, also `writes`; for late messages, `past`.
 3. Do the safety properties still hold? See `properties`; `safety` checks this question alone.
 """

@@ -94,10 +94,12 @@ NEEDED = {
     "HandleAppendEntries": {
         "no-previous-entry-check": "its log has the entry before the new ones",
         "acknowledge-unmatched-entries": "acknowledged index",
+        "fetch-with-another-log": "fetched position",
         "wrong-log-after-entries": "log",
     },
     "RefuseAppendEntries": {
         "refuse-what-matches": "its log lacks the entry before the new ones",
+        "truncate-what-matches": "the leader lacks the deleted entries",
         "refuse-and-delete-more": "it deletes only the conflicting suffix, if anything",
     },
     "AcknowledgeCommitted": {"acknowledge-what-is-not-committed": "it knows that those entries are committed"},

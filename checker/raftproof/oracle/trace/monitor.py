@@ -13,8 +13,8 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.inference import Content
 from raftproof.oracle.server import SpecServer, TermIndex
 from raftproof.oracle.trace.guards import GUARDS
+from raftproof.oracle.trace.past import NO_PAST, ServerPast
 from raftproof.oracle.trace.properties import SafetyMonitorState, SafetyProperties
-from raftproof.oracle.trace.reads import require_applied
 from raftproof.oracle.trace.validator import TraceValidator
 
 HARMLESS = frozenset(name for name, guard in GUARDS.items() if not guard.is_needed)
@@ -25,6 +25,7 @@ class MonitorState(NamedTuple):
 
     server: SpecServer | None = None
     safety: SafetyMonitorState = SafetyMonitorState()
+    past: ServerPast = NO_PAST
 
 
 class ValidatedSteps(NamedTuple):
@@ -35,10 +36,17 @@ class ValidatedSteps(NamedTuple):
 
 
 class ServerValidator(TraceValidator):
-    """Judges the steps of single servers, in any order. Unsafe deviations are violations, unless they are allowed."""
+    """Judges the steps of single servers, in any order. Unsafe deviations are violations, unless they are allowed.
 
-    def __init__(self, header: msg.TraceHeader, spares: Sequence[str], allow: Collection[str]) -> None:
+    A server's past multiplies the monitor states, so it is kept only with `remembers_past`. Without it, a late message,
+    a resumed campaign and a truncation without entries are violations.
+    """
+
+    def __init__(
+        self, header: msg.TraceHeader, spares: Sequence[str], allow: Collection[str], remembers_past: bool = False
+    ) -> None:
         super().__init__(header, allow=HARMLESS | set(allow), strict=True)
+        self._remembers_past = remembers_past
         for spare in spares:
             self._actions.add_server(spare)
         self._message: msg.Message | None = None
@@ -62,6 +70,7 @@ class ServerValidator(TraceValidator):
         name = steps[0].server
         self._servers = {name: state.server} if state.server else {}
         self._matches.clear()
+        self._pasts[name] = state.past
         self._properties = SafetyProperties()
         self._properties.restore(name, state.safety)
         self._properties.check_entries(0, log)
@@ -72,7 +81,7 @@ class ServerValidator(TraceValidator):
             # Whether another server has reached a term is not known here. No property depends on it.
             self._actions.reached.update((step.state.term - 1, step.state.term))
             self._judge(step, self._servers.get(name))
-        after = MonitorState(self._servers[name], self._properties.state_of(name))
+        after = MonitorState(self._servers[name], self._properties.state_of(name), self._pasts[name])
         return ValidatedSteps(without_old_facts(after, steps[-1].state), tuple(self._sent))
 
     def _receive(self, message: msg.Message) -> Content:
@@ -85,12 +94,12 @@ class ServerValidator(TraceValidator):
         self._sent.append(content)
 
     def _check_reads(self, step: msg.TraceStep) -> None:
-        require_applied(step, self._properties.applied_by(step.server))
+        """Leave the reads to the caller, because an answer may come from another server's state machine."""
 
 
 def without_old_facts(state: MonitorState, reported: msg.TraceState) -> MonitorState:
     """Drop the facts of earlier terms and roles, which allow nothing any more. They would multiply the states."""
-    server, safety = state
+    server, safety, past = state
     assert server is not None
     term = server.current_term
     counts_votes = server.candidate or reported.votes is not None
@@ -105,4 +114,4 @@ def without_old_facts(state: MonitorState, reported: msg.TraceState) -> MonitorS
         safety = safety._replace(vote=None)
     if safety.acknowledged.term < term:
         safety = safety._replace(acknowledged=replace(safety.acknowledged, term=0, last=0))
-    return MonitorState(server, safety)
+    return MonitorState(server, safety, past)

@@ -11,6 +11,7 @@ from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepV
 from raftproof.oracle.inference import (
     FROM_LEADER,
     Content,
+    LeaderNotice,
     apply_for,
     apply_reported,
     has_appended,
@@ -93,10 +94,11 @@ class ObservedStep(ActionSequence):
         if not self._is_waived(violation):
             raise violation
 
-    def start(self, is_first: bool) -> None:
+    def start(self, is_first: bool, closed_term: int) -> None:
         """Take the actions of a server that starts or restarts.
 
         In the same step, the server may begin an election. If it is the sole voter, it may also win that election.
+        It may resume its campaign in a term after `closed_term`: see `ServerPast`.
         """
         state = self._step.state
         has_next_term = state.term == self.now.current_term + 1
@@ -104,6 +106,9 @@ class ObservedStep(ActionSequence):
         goes_on = has_next_term or (is_sole and state.role in ("candidate", "leader"))
         if not is_first:
             self._restart(goes_on)
+            is_same_campaign = state.role == "candidate" and state.term == self.now.current_term > closed_term
+            if is_same_campaign and self.now.voted_for == self.n and not self.now.is_vote_kept:
+                self._resume_campaign()
         if goes_on:
             infer_actions(self, self._step, None, self._log)
 
@@ -164,6 +169,37 @@ class ObservedStep(ActionSequence):
             return False
         return may_be_no_voter(self.n, self.now, self._actions.when_appended)
 
+    def _resume_campaign(self) -> None:
+        """Make a restarted server a candidate again. It may have stored the votes that it had received."""
+        self._campaign_in_current_term()
+        if self._before.candidate and self._before.current_term == self.now.current_term:
+            self.now = replace(self.now, votes_granted=self._before.votes_granted)
+
+    def _campaign_in_current_term(self) -> None:
+        """Take Timeout as if the server entered its term now, so that the guards about its members are checked."""
+        self.now = replace(self.now, current_term=self.now.current_term - 1)
+        apply_for(ActionSequence.time_out, self, self._step, self._log)
+        self.time_out()
+
+    def delete_divergent_entries(self, contents: Iterable[Content]) -> None:
+        """Explain the shorter log of a follower, if one of `contents` is a message from its leader without entries."""
+        state = self._step.state
+        last = self._log.last
+        if state.role in ("candidate", "leader") or last >= self.now.log.last or self._log != self.now.log.cut(last):
+            return
+        notices = (content for content in contents if type(content) is LeaderNotice and content.term == state.term)
+        notice = next(notices, None)
+        if notice is None:
+            return
+        if state.term > self.now.current_term:
+            self.update_term(state.term)
+        term = self.now.log.term_at(last + 1)
+        if not notice.lacks(last + 1, term):
+            reason = f"it deletes entry {last + 1} of term {term}, which its leader also has"
+            self.deviate(StepViolation("RefuseAppendEntries", reason, "the leader lacks the deleted entries"))
+        self.truncate(last)
+        self._note_last_entry(is_late=True)
+
     def store_part_of(self, contents: Iterable[Content]) -> None:
         """Explain the log of a follower that crashed after it had stored only part of a message.
 
@@ -216,9 +252,7 @@ class ObservedStep(ActionSequence):
         before = self.now
         if not may_lead_unelected(self.n, before, self._actions.when_appended):
             return
-        self.now = replace(before, current_term=before.current_term - 1)
-        apply_for(ActionSequence.time_out, self, self._step, self._log)
-        self.time_out()
+        self._campaign_in_current_term()
         if self._step.state.vote != self.n and before.voted_for != self.n:
             self.now = replace(
                 self.now, voted_for=before.voted_for, is_vote_kept=before.is_vote_kept, is_vote_implied=True
@@ -313,7 +347,7 @@ class ObservedStep(ActionSequence):
     def note_matching_entries(self, append: Append) -> None:
         """Record how far the log matches the leader's message.
 
-        A server with pending writes may acknowledge these entries only in a later step.
+        The server may acknowledge these entries only in a later step.
         """
         now = self.now
         if append.term != now.current_term or now.role != "follower":

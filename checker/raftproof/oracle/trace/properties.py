@@ -137,7 +137,7 @@ class SafetyProperties:
         acknowledges = False
         for message in sends:
             kind = type(message)
-            if kind is msg.AppendEntriesResponse:
+            if kind is msg.AppendEntriesResponse or kind is msg.Fetch:
                 acknowledges = True
             elif kind in FROM_LEADER:
                 self._check_leader(server, message.term)
@@ -148,8 +148,8 @@ class SafetyProperties:
         self._check_state(server, before, after, starts)
         if acknowledges:
             for message in sends:
-                if type(message) is msg.AppendEntriesResponse and message.success:
-                    self._check_acknowledgement(server, message.term, message.index, after.log)
+                if (index := msg.acknowledged_index(message)) is not None:
+                    self._check_acknowledgement(server, message.term, index, after.log)
 
     def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
         term = after.current_term
@@ -364,7 +364,10 @@ class SafetyProperties:
         """
         for index, entry in enumerate(entries, prev + 1):
             if not entry.term:  # judging cannot continue, because term 0 stands for a missing entry
-                reason = f"entry {index} has term 0: its leader was never elected, or did not set the entry's term"
+                reason = (
+                    f"entry {index} has term 0: its leader was never elected, or did not set the entry's term "
+                    "(if a sole voter leads term 0 by design, add 1 to every reported term)"
+                )
                 raise violation(properties.REFINES_THE_SPECIFICATION, reason)
             entry_id = EntryId(index, entry.term)
             if self._members.get(entry_id) != entry.configuration:

@@ -26,8 +26,13 @@ class LinearizableReads:
                 self._needed.popitem(last=False)
                 self._has_forgotten = True
         self._most_applied = max(self._most_applied, applied)
-        require_applied(step, applied)
         for answer in step.answers:
+            # A server may relay an answer from another server's state machine.
+            if answer.applied > self._most_applied:
+                raise MalformedStepError(
+                    f'an answer has the entries up to {answer.applied}, but the field "applied" has reported only '
+                    f"{self._most_applied} on any server"
+                )
             needed = self._needed.get((step.server, answer.read))
             if needed is None and self._has_forgotten:
                 raise InconclusiveError(f"read {answer.read} is not among the last {MAX_REMEMBERED:,}; it may be older")
@@ -52,12 +57,3 @@ class LinearizableReads:
             return MalformedStepError(f"{server} answers the read {read!r}, which it has not received")
         reason = f"read {read} is answered at server {server}, but its client asked server {origin}"
         return violation(properties.LINEARIZABLE_READS, reason)
-
-
-def require_applied(step: TraceStep, applied: int) -> None:
-    """Raise MalformedStepError if an answer reflects more entries than the server has reported as applied."""
-    for answer in step.answers:
-        if answer.applied > applied:
-            raise MalformedStepError(
-                f'an answer has the entries up to {answer.applied}, but the field "applied" has reported only {applied}'
-            )

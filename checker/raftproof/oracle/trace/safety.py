@@ -4,7 +4,7 @@ This is the fast half of the judge: it finds every safety violation that `TraceV
 no deviations from the specification.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Any
 
@@ -19,6 +19,7 @@ from raftproof.oracle.inference import FROM_LEADER, Content, content_of
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
+from raftproof.oracle.trace.past import ServerPast
 from raftproof.oracle.trace.properties import SafetyProperties, check_installed
 from raftproof.oracle.trace.reads import LinearizableReads
 from raftproof.wording import counted
@@ -56,6 +57,9 @@ class SafetyValidator:
         self._properties = SafetyProperties()
         self._reads = LinearizableReads()
         self._snapshots = DuplicatingNetwork()
+        self._pasts = defaultdict[str, ServerPast](ServerPast)
+        self._remembers_past = True
+        self._first_term = 0
         self._line = 0
 
     @property
@@ -90,9 +94,7 @@ class SafetyValidator:
             raise MalformedStepError(
                 'a step has "disk" or "pending", or ends a write: expected "pending_writes" in the header'
             )
-        if before is None:
-            self._require_empty_start(step)
-        known = before or self._initial
+        known = before or self._state_before_first_start(step)
         members = step.state.configuration
         if members is not None and not members.voters:
             step = self._with_first_members(step)
@@ -104,7 +106,7 @@ class SafetyValidator:
         if self._has_pending_writes:
             self._check_with_pending_writes(step, known, after)
         else:
-            properties.check(step.server, known, after, step.sends, starts)
+            properties.check(step.server, known, after, self._without_old_promises(step, after), starts)
         if type(step.message) is msg.InstallSnapshot:
             check_installed(step.message, known, after, step.state.configuration)
         if starts or step.applied is not None or step.read is not None or step.answers:
@@ -114,6 +116,27 @@ class SafetyValidator:
             if type(message) is msg.AppendEntries and message.entries:
                 self._check_content(step, message.prev_index, message.entries, is_sent=True)
         self._servers[step.server] = after
+
+    def _without_old_promises(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
+        """Return the sent messages without late votes and acknowledgements, which say nothing about the new state."""
+        for message in step.sends:
+            if message.term < after.current_term:
+                return [sent for sent in step.sends if not self._pasts[step.server].is_old_promise(sent, after)]
+        return step.sends
+
+    def _remember(self, step: msg.TraceStep, before: SpecServer, log: SpecLog) -> None:
+        """Add the state `before` to the server's past if `step`, which ends with `log`, leaves it behind."""
+        if not self._remembers_past:
+            return
+        state = step.state
+        past = self._pasts[step.server]
+        kept = log.last if log is before.log else log.common_with(before.log)
+        has_new_role = before.leader != (state.role == "leader") or before.candidate != (state.role == "candidate")
+        if has_new_role or before.current_term != state.term or kept < before.log.last:
+            past = past.with_state(before, kept, self._has_pending_writes)
+        if log is not before.log and log.changes != before.log.changes:
+            past = replace(past, closed_term=max(past.closed_term, state.term))
+        self._pasts[step.server] = past.after_crash() if step.event == "start" else past
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
         """Check that each entry that a step stores or sends has the same content as everywhere else in the trace."""
@@ -140,15 +163,26 @@ class SafetyValidator:
                 binding.append(message)
         self._properties.check(step.server, before, after, binding, starts)
 
-    def _require_empty_start(self, step: msg.TraceStep) -> None:
-        """Check the first step of a server. Raises InconclusiveError if the trace begins too late."""
+    def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:
+        """Return the state before a server's first step. Raises InconclusiveError if the trace begins too late."""
         if step.event != "start":
             raise MalformedStepError('the first event of a server must be "start"')
         state = step.state
         elects_itself = self._initial.configuration.voters == {step.server} and state.role in ("candidate", "leader")
-        is_new = state.term <= 1 if elects_itself else state.term == state.last == 0
+        self._first_term = self._first_term or state.term
+        if elects_itself:
+            entries = step.log.entries if step.log else ()
+            is_new = state.term <= 1 or (
+                state.last == len(entries) and all(entry.term == state.term for entry in entries)
+            )
+        else:
+            is_new = state.last == 0 and (state.term == 0 or (state.term, state.vote) == (self._first_term, None))
         if not is_new:
-            raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
+            raise InconclusiveError(
+                f"server {step.server} does not start with an empty log and no vote, in term 0 or in the first term "
+                "of the other servers"
+            )
+        return replace(self._initial, current_term=max(0, state.term - 1) if elects_itself else state.term)
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Return the reported state of a server."""
@@ -159,6 +193,7 @@ class SafetyValidator:
         if state.last != log.last:
             require_known(step, log)
             log = log.cut(state.last)
+        self._remember(step, before, log)
         members = before.configuration
         if self._when_appended and log.changes is not before.log.changes:
             members = log.changes[-1].change if log.changes else before.first_configuration
@@ -176,7 +211,10 @@ class SafetyValidator:
         # Of the sent messages, only snapshots matter later: for all others, the receiver's step shows the entries.
         for sent in step.sends:
             if type(sent) is msg.InstallSnapshot:
-                self._snapshots.send((sent.sender, sent.to), without_id(sent), content_of(sent, after))
+                origin = self._pasts[step.server].origin_of(sent, after).server
+                has_entries = after.log.contains(sent.index, sent.index_term)
+                content = content_of(sent, after if has_entries else origin)
+                self._snapshots.send((sent.sender, sent.to), without_id(sent), content)
         return after
 
     def _snapshot_content(self, message: msg.InstallSnapshot) -> Content:

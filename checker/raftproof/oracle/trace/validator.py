@@ -11,6 +11,7 @@ deviate, so the judgement goes on from the reported state. If it violates a safe
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace as with_fields
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -23,7 +24,16 @@ from raftproof.model import Network
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
+from raftproof.oracle.inference import (
+    PRE_VOTES,
+    Content,
+    LeaderNotice,
+    check_sent,
+    content_of,
+    infer_actions,
+    is_refusal,
+    unexplained_counts,
+)
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import SpecServer
@@ -33,6 +43,7 @@ from raftproof.oracle.trace.guards import Guard, allowed_guards, guard_of
 from raftproof.oracle.trace.members import last_change_of_voters
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.observed import ObservedStep
+from raftproof.oracle.trace.past import find_unsent, is_timely
 from raftproof.oracle.trace.properties import SafetyMonitorState, Vote
 from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
 from raftproof.oracle.trace.writes import DiskPromises, own_count
@@ -92,7 +103,7 @@ class TraceValidator(SafetyValidator):
         self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
         self._action_counts = defaultdict[str, int](int)
-        self._writes = defaultdict[str, DiskPromises](DiskPromises)
+        self._writes: dict[str, DiskPromises] = {}
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
         for server in (*header.servers, *header.learners):
@@ -123,6 +134,7 @@ class TraceValidator(SafetyValidator):
         message is assumed to have been sent legally. The result and `step_deviations` are the same as for `step`.
         """
         name = step.server
+        self._remembers_past = False
         before = replace(
             self._initial,
             current_term=server.term,
@@ -189,15 +201,20 @@ class TraceValidator(SafetyValidator):
         self._false_guards.clear()
         content = None if step.message is None else self._receive(step.message)
         log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
+        self._remember(step, before, log)
         if self._has_pending_writes:
             sequence = self._explained_with_pending_writes(step, before, content, log)
         else:
-            sequence = self._explained(step, before, content, log)
-            for message in step.sends:
-                self._check_sent(sequence, message)
+            sequence = self._explained_with_sends(step, before, content, log)
         for action in sequence.taken:
             self._action_counts[action] += 1
         return sequence.now
+
+    def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:
+        server = super()._state_before_first_start(step)
+        self._actions.reached.add(server.current_term)
+        self._writes[step.server] = DiskPromises(server.current_term)
+        return server
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
         """Check the content of entries. If the check fails, also record a deviation from the action that is at fault.
@@ -230,6 +247,9 @@ class TraceValidator(SafetyValidator):
         if may_have_crashed and state.role == "follower":
             sequence.store_part_of(content for _, content in self._deliverable_to(step.server))
             sequence.count_unreported_vote(message for message, _ in self._deliverable_to(step.server))
+            sequence.delete_divergent_entries(content for _, content in self._deliverable_to(step.server))
+        elif type(content) is LeaderNotice:
+            sequence.delete_divergent_entries([content])
         if step.event != "start":
             infer_actions(sequence, step, content, log)
         else:
@@ -240,6 +260,8 @@ class TraceValidator(SafetyValidator):
             sequence.note_commit(content)
         if state.match is not None or state.votes is not None:
             self._check_counts(sequence, state)
+        if sequence.led is not None and sequence.led is not before:
+            self._remember(step, sequence.led, log)
         return sequence
 
     def _deliverable_to(self, server: str) -> Iterable[tuple[msg.Message, Content]]:
@@ -250,10 +272,54 @@ class TraceValidator(SafetyValidator):
         sent = (self._all_sent or self._network).all_sent()
         return ((message, content) for message, content in sent if message.to == server)
 
+    def _explained_with_sends(
+        self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
+    ) -> ObservedStep:
+        """Return the actions that explain a step without pending writes, and check the messages that it sends."""
+        origins = [self._earlier_origin(message, before) for message in step.sends]
+        own_step = step
+        if any(origins):  # a late response says nothing about how the server handles the present request
+            own_sends = (message for message, origin in zip(step.sends, origins, strict=True) if origin is None)
+            own_step = replace(step, sends=tuple(own_sends))
+        sequence = self._explained(own_step, before, content, log)
+        for message, origin in zip(step.sends, origins, strict=True):
+            if origin is None:
+                self._check_sent(sequence, message)
+            else:
+                self._send(message, self._content_of(message, origin))
+        if self._remembers_past and (unsent := list(find_unsent(own_step, sequence.now))):
+            self._pasts[step.server] = self._pasts[step.server].with_unsent(unsent)
+            if type(content) is Append:
+                sequence.note_matching_entries(content)
+        return sequence
+
+    def _earlier_origin(self, message: msg.Message, before: SpecServer) -> SpecServer | None:
+        """Return an earlier state in which the server may have built `message`, or None if the message is new."""
+        if not self._remembers_past or self._step.event == "start":
+            return None
+        past = self._pasts[message.sender]
+        is_held = bool(past.unsent) and past.may_hold(message)
+        if not is_held and is_timely(message, self._step.state):
+            return None
+        if not getattr(message, "commit", 0) and (type(message) in PRE_VOTES or is_refusal(message)):
+            return before if is_held else None
+        origin = past.origin_of(message, before).server
+        trial = ActionSequence(self._actions, message.sender, origin)
+        return origin if trial.allows(partial(check_sent, message=message)) else None
+
     def _check_sent(self, sequence: ActionSequence, message: msg.Message) -> None:
-        content = content_of(message, sequence.now)
+        content = self._content_of(message, sequence.now)
         check_sent(sequence, message, content)
         self._send(message, content)
+
+    def _content_of(self, message: msg.Message, sender: SpecServer) -> Content:
+        if type(message) is msg.Other and self._remembers_past:
+            is_current = message.term == sender.current_term
+            leader = sender if sender.leader and is_current else self._pasts[message.sender].leader_of(message.term)
+            # An announced commit index must keep the term in which the sender has learned it.
+            if leader is not None and (is_current or not message.commit):
+                return LeaderNotice.from_leader(leader)
+        return content_of(message, sender)
 
     def _explained_with_pending_writes(
         self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
@@ -283,11 +349,13 @@ class TraceValidator(SafetyValidator):
             writes.forget_past()
         for violation in writes.invented_state(start, before, now):
             self._note_deviation(violation)
+        past = self._pasts[step.server]
         for message in step.sends:
-            origin = writes.origin_of(message, now).server
+            origin = past.origin_of(message, now).server
             self._check_sent(ActionSequence(self._actions, step.server, origin, self._note_unless_pre_vote), message)
         leader = now if now.leader else sequence.led
-        for violation in writes.broken_promises(step, now, own_count(step.server, start, leader) if leader else 0):
+        counted_itself = own_count(step.server, start, leader) if leader else 0
+        for violation in writes.broken_promises(step, now, past, counted_itself):
             self._note_deviation(violation)
         self.queue_steps[writes.is_within_queue_model(step)] += 1
         return sequence
@@ -303,7 +371,8 @@ class TraceValidator(SafetyValidator):
     def _start(self, sequence: ObservedStep, server: str) -> None:
         self._actions.add_server(server)
         self._matches.pop(server, None)
-        sequence.start(is_first=server not in self._servers)
+        closed_term = self._pasts[server].closed_term if self._remembers_past else self._step.state.term
+        sequence.start(server not in self._servers, closed_term)
 
     def _send(self, message: msg.Message, content: Content) -> None:
         link = (message.sender, message.to)

@@ -11,6 +11,7 @@ fails. For steps outside the model, the guards still point to the cause of a pro
 safety properties alone.
 """
 
+from collections import deque
 from collections.abc import Iterator
 
 import msgspec
@@ -19,18 +20,12 @@ from msgspec.structs import replace
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.inference import FROM_LEADER, PRE_VOTES
+from raftproof.oracle.inference import PRE_VOTES
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import SpecServer, TermIndex
 from raftproof.oracle.trace.guards import PENDING_WRITES
+from raftproof.oracle.trace.past import MAX_STATES_WHILE_WRITING, PastState, ServerPast
 from raftproof.wording import counted
-
-MAX_PAST_STATES = 3_000
-"""Bounds the remembered states. Each term that begins while a write is pending adds about three."""
-
-ANY_ROLE = ""
-
-SENDER_ROLES: dict[type, str] = {**dict.fromkeys(FROM_LEADER, "leader"), msg.RequestVote: "candidate"}
 
 
 class Promise(msgspec.Struct, frozen=True):
@@ -45,25 +40,16 @@ class Promise(msgspec.Struct, frozen=True):
         return Promise(later.term, later.vote, max(self.last, other.last))
 
 
-class PastState(msgspec.Struct):
-    """A state that a server has left. Up to `kept`, no leader has replaced its entries since."""
-
-    server: SpecServer
-    kept: int
-
-
 class DiskPromises:
-    """Tracks one server's disk, its promises, and the past states whose messages may still be waiting for a write."""
+    """Tracks one server's disk, its promises, and the past states that a pending write may contain."""
 
-    def __init__(self) -> None:
-        self._disk = SpecServer()
+    def __init__(self, first_term: int) -> None:
+        self._disk = SpecServer(first_term)
         self._old_disk = self._disk
         """The disk contents before the current step."""
         self._promised = Promise()
-        self._past: dict[tuple[int, str], PastState] = {}
-        """The last state in each term and role, since the last time that no write was pending."""
-        self._replaced: list[SpecLog] = []
-        """The logs that the server has truncated since no write was last pending. A pending write may contain one."""
+        self._past = deque[SpecServer](maxlen=MAX_STATES_WHILE_WRITING)
+        """The state before each new term and each truncation, since the last time that no write was pending."""
         self._is_idle = True
         self._has_failed = False
 
@@ -73,7 +59,6 @@ class DiskPromises:
             raise MalformedStepError(f'the event "{step.event}" ends a write: expected "pending" in the step before')
         if self._is_idle and step.event != "other":  # an "other" step may still belong to the last completed write
             self._past.clear()
-            self._replaced.clear()
         self._old_disk = self._disk
         self._is_idle = not step.pending
         self._has_failed = step.event == "fail" or (self._has_failed and step.event != "start")
@@ -96,9 +81,8 @@ class DiskPromises:
         )
 
     def forget_past(self) -> None:
-        """Forget the past states and logs, because a crash discards all waiting messages and pending writes."""
+        """Forget the past states, because a crash discards all pending writes."""
         self._past.clear()
-        self._replaced.clear()
 
     def after_rollback(self, server: SpecServer, log: SpecLog) -> SpecServer:
         """Return `server` after a failed write. A follower may drop a suffix that is uncommitted and not on disk."""
@@ -113,27 +97,11 @@ class DiskPromises:
 
         If a later leader has replaced entries, the server's promises no longer cover those entries.
         """
-        if (before.current_term, before.role) != (after.current_term, after.role):
-            for role in (before.role, ANY_ROLE):
-                self._past[before.current_term, role] = PastState(before, before.log.last)
-            while len(self._past) > MAX_PAST_STATES:
-                del self._past[next(iter(self._past))]
         if after.log is not before.log and (kept := after.log.common_with(before.log)) < before.log.last:
             self._promised = replace(self._promised, last=min(self._promised.last, kept))
-            self._replaced = [*self._replaced[-MAX_PAST_STATES:], before.log]
-            for past in self._past.values():
-                past.kept = min(past.kept, kept)
-
-    def origin_of(self, message: msg.Message, now: SpecServer) -> PastState:
-        """Return the server's state at the time when it created `message`.
-
-        The message is judged against that state, because waiting for a write is no different from a network delay.
-        """
-        term = message.term - (type(message) is msg.PreVote)
-        role = SENDER_ROLES.get(type(message), ANY_ROLE)
-        is_new = term == now.current_term and role in (now.role, ANY_ROLE)
-        present = PastState(now, now.log.last)
-        return present if is_new else self._past.get((term, role), present)
+            self._past.append(before)
+        elif before.current_term != after.current_term:
+            self._past.append(before)
 
     def is_within_queue_model(self, step: msg.TraceStep) -> bool:
         """Return whether the queue model covers `step`.
@@ -152,8 +120,8 @@ class DiskPromises:
         disk = self._disk
         if disk is self._old_disk:
             return
-        states = (*in_memory, self._old_disk, *(past.server for past in self._past.values()))
-        logs = (*(each.log for each in states), *self._replaced)
+        states = (*in_memory, self._old_disk, *self._past)
+        logs = (state.log for state in states)
         terms = [each for each in states if each.current_term == disk.current_term]
         if not any(disk.log.common_with(log) == disk.log.last for log in logs):
             yield StepViolation(PENDING_WRITES, f"its disk has the log {disk.log}, which it never had", "invented")
@@ -162,7 +130,9 @@ class DiskPromises:
             reason = f"its disk has term {disk.current_term} and {vote}, which it never had"
             yield StepViolation(PENDING_WRITES, reason, "invented")
 
-    def broken_promises(self, step: msg.TraceStep, now: SpecServer, counted_itself: int) -> Iterator[StepViolation]:
+    def broken_promises(
+        self, step: msg.TraceStep, now: SpecServer, past: ServerPast, counted_itself: int
+    ) -> Iterator[StepViolation]:
         """Yield a violation for each promise that the disk does not keep after a step.
 
         `counted_itself` is the server's new commit index if the server had to count itself to reach a quorum. Otherwise
@@ -173,7 +143,7 @@ class DiskPromises:
                 PENDING_WRITES, f"a disk write undoes something that the server had promised: {lack}", "taken back"
             )
             self._promised = Promise()
-        promises = [each for message in step.sends for each in self._promises_in(message, now)]
+        promises = [each for message in step.sends for each in self._promises_in(message, past.origin_of(message, now))]
         if counted_itself:
             promise = Promise(now.current_term, last=counted_itself)
             promises.append(("commit", f"it counts itself to commit entry {counted_itself}", promise))
@@ -183,12 +153,11 @@ class DiskPromises:
             else:
                 self._promised = self._promised.joined(promise)
 
-    def _promises_in(self, message: msg.Message, now: SpecServer) -> Iterator[tuple[str, str, Promise]]:
+    def _promises_in(self, message: msg.Message, origin: PastState) -> Iterator[tuple[str, str, Promise]]:
         """If `message` makes a promise, yield the guard's key, a description for the report, and the promise."""
         term = message.term
-        origin = self.origin_of(message, now)
         match message:
-            case msg.AppendEntriesResponse(success=True, index=index) if index:
+            case msg.AppendEntriesResponse() | msg.Fetch() if index := msg.acknowledged_index(message):
                 promise = Promise(term, last=min(index, origin.kept))
                 yield "acknowledgement", f"it acknowledges entry {index} in term {term}", promise
             case msg.RequestVoteResponse(granted=True):

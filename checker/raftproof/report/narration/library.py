@@ -45,7 +45,8 @@ class LibraryNarrator(Narrator):
         super().__init__(invariants, LibraryLabels())
         self._steps = steps
         self._is_lagging = is_lagging
-        self._judge = ServerValidator(steps.library.header, steps.library.names[steps.bounds.servers :], allow=())
+        spares = steps.library.names[steps.bounds.servers :]
+        self._judge = ServerValidator(steps.library.header, spares, allow=(), remembers_past=steps.remembers_past)
         self.footer = footer
 
     def values(self, state: LibraryNode) -> dict[str, Any]:

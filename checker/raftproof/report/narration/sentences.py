@@ -35,6 +35,8 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
             return f"an acknowledgement of entry {message.index}"
         case trace.AppendEntriesResponse() | trace.RequestVoteResponse() | trace.PreVoteResponse():
             return "a refusal"
+        case trace.Fetch():
+            return f"a request for the entries from index {message.last_index + 1} on"
         case trace.InstallSnapshot():
             return f"a snapshot up to entry {message.index}"
         case trace.TimeoutNow():
@@ -65,7 +67,7 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
         told.text = unprompted_text(step, applies_later) or told.text
     if after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
-        if has_led and isinstance(step.message, trace.AppendEntriesResponse) and step.message.success:
+        if has_led and step.message and trace.acknowledged_index(step.message) is not None:
             told.text = f"commits {entries} after an acknowledgement from {server_phrase(step.message.sender)}"
         else:
             effect = f"commits {entries}" if commits or applies_later else f"applies {entries}"

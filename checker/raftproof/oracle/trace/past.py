@@ -1,0 +1,164 @@
+"""The earlier states of a server, which explain a message that leaves late and a campaign that resumes.
+
+A receiver cannot tell a message that has waited in its sender from one that has waited in the network. So a message is
+allowed if its sender could have built it at some time since its last start. Within one term and role, the log, the
+commit index and the match indexes only grow, unless the log is truncated. It is therefore enough to remember the state
+before each change of the term or role, and before each truncation.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.oracle import steps as msg
+from raftproof.oracle.inference import FROM_LEADER
+from raftproof.oracle.server import SpecServer
+
+MAX_PAST_STATES = 100
+"""Bounds the memory for a long trace. Each term adds up to three states."""
+
+MAX_STATES_WHILE_WRITING = 3_000
+"""The bound with pending writes, because a stalled disk holds back the messages of many terms."""
+
+MAX_UNSENT = 100
+
+SENDER_ROLES: dict[type, str] = {**dict.fromkeys(FROM_LEADER, "leader"), msg.RequestVote: "candidate"}
+
+RESPONSE_TYPES: dict[type, type] = {
+    msg.RequestVote: msg.RequestVoteResponse,
+    msg.PreVote: msg.PreVoteResponse,
+    msg.AppendEntries: msg.AppendEntriesResponse,
+    msg.InstallSnapshot: msg.AppendEntriesResponse,
+}
+
+
+class PastState(msgspec.Struct, frozen=True):
+    """A state that a server has left. Up to `kept`, no leader has replaced its entries since."""
+
+    server: SpecServer
+    kept: int
+
+
+class UnsentResponse(NamedTuple):
+    """A response that a server may have built for a request, but did not send in the same step."""
+
+    kind: type
+    to: str
+    term: int
+    is_positive: bool
+
+
+class UnsentPreVote(NamedTuple):
+    """A pre-vote request that a pre-candidate may have built."""
+
+    term: int
+    last_index: int
+    last_term: int
+
+
+Unsent = UnsentResponse | UnsentPreVote
+
+
+class ServerPast(msgspec.Struct, frozen=True):
+    """What a server has done before its present state. Immutable.
+
+    Attributes:
+        states: The states that it has left since its last start, oldest first.
+        unsent: The messages that it may still hold, and that its states alone do not explain.
+        closed_term: The last term in which it has led, or has stored or deleted a membership change. It must not resume
+            a campaign for that term.
+    """
+
+    states: tuple[PastState, ...] = ()
+    unsent: tuple[Unsent, ...] = ()
+    closed_term: int = 0
+
+    def with_state(self, left: SpecServer, kept: int, has_pending_writes: bool) -> "ServerPast":
+        """Return the past after the server has left a state, and has kept that state's log up to `kept`."""
+        states = self.states[-(MAX_STATES_WHILE_WRITING if has_pending_writes else MAX_PAST_STATES) :]
+        if kept < left.log.last:
+            states = tuple(PastState(state.server, min(state.kept, kept)) for state in states)
+        closed_term = left.current_term if left.leader else self.closed_term
+        return ServerPast((*states, PastState(left, kept)), self.unsent, closed_term)
+
+    def with_unsent(self, messages: Iterable[Unsent]) -> "ServerPast":
+        new = [message for message in messages if message not in self.unsent]
+        return replace(self, unsent=(*self.unsent[-MAX_UNSENT:], *new)) if new else self
+
+    def after_crash(self) -> "ServerPast":
+        return ServerPast(closed_term=self.closed_term)
+
+    def may_hold(self, message: msg.Message) -> bool:
+        """Return whether `message` is one of the unsent messages."""
+        if type(message) is msg.PreVote:
+            return UnsentPreVote(message.term, message.last_index, message.last_term) in self.unsent
+        is_positive = getattr(message, "granted", False) or getattr(message, "success", False)
+        return UnsentResponse(type(message), message.to, message.term, is_positive) in self.unsent
+
+    def origin_of(self, message: msg.Message, now: SpecServer) -> PastState:
+        """Return the latest state that fits `message`, or the present state `now` if none fits."""
+        if not fits(message, now):
+            for state in reversed(self.states):
+                if fits(message, state.server):
+                    return state
+        return PastState(now, now.log.last)
+
+    def leader_of(self, term: int) -> SpecServer | None:
+        """Return the server's last state as the leader of `term`, or None if it has not led that term."""
+        if term > self.closed_term:
+            return None
+        servers = (state.server for state in reversed(self.states))
+        return next((server for server in servers if server.leader and server.current_term == term), None)
+
+    def is_old_promise(self, message: msg.Message, now: SpecServer) -> bool:
+        """Return whether `message` is a vote or an acknowledgement that was true in an earlier term of the server."""
+        origin = self.origin_of(message, now).server
+        if origin.current_term >= now.current_term:
+            return False
+        if type(message) is msg.RequestVoteResponse:
+            return origin.voted_for == message.to
+        index = msg.acknowledged_index(message)
+        return index is not None and index <= origin.log.last
+
+
+NO_PAST = ServerPast()
+
+
+def fits(message: msg.Message, server: SpecServer) -> bool:
+    """Return whether `server` has the term and the role that `message` needs, and the entry that a Fetch names."""
+    kind = type(message)
+    term = message.term - 1 if kind is msg.PreVote else message.term
+    if term != server.current_term:
+        return False
+    if type(message) is msg.Fetch:
+        return server.log.contains(message.last_index, message.last_term)
+    return kind not in SENDER_ROLES or SENDER_ROLES[kind] == server.role
+
+
+def is_timely(message: msg.Message, state: msg.TraceState) -> bool:
+    """Return whether no earlier state can fit `message` better than the reported `state`. This is the common case."""
+    kind = type(message)
+    return message.term >= state.term and kind is not msg.Fetch and SENDER_ROLES.get(kind, state.role) == state.role
+
+
+def find_unsent(step: msg.TraceStep, after: SpecServer) -> Iterator[Unsent]:
+    """Yield the responses and pre-vote requests that `step` may have built without sending them."""
+    term = after.current_term
+    log = after.log
+    if step.state.role == "pre-candidate":
+        yield UnsentPreVote(term + 1, log.last, log.term_at(log.last))
+    request = step.message
+    kind = RESPONSE_TYPES.get(type(request))
+    if request is None or kind is None:
+        return
+    for sent in step.sends:
+        if type(sent) is kind and sent.to == request.sender:
+            return
+    yield UnsentResponse(kind, request.sender, term, is_positive=False)
+    is_behind = type(request) is msg.PreVote and (
+        (request.last_term, request.last_index) < (log.term_at(log.last), log.last)
+    )
+    if request.term >= term and not is_behind:
+        yield UnsentResponse(kind, request.sender, request.term, is_positive=True)
