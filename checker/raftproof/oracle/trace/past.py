@@ -13,7 +13,8 @@ import msgspec
 from msgspec.structs import replace
 
 from raftproof.oracle import steps as msg
-from raftproof.oracle.inference import FROM_LEADER
+from raftproof.oracle.inference import FROM_LEADER, PRE_VOTES
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import SpecServer
 
 MAX_PAST_STATES = 100
@@ -69,11 +70,13 @@ class ServerPast(msgspec.Struct, frozen=True):
         unsent: The messages that it may still hold, and that its states alone do not explain.
         closed_term: The last term in which it has led, or has stored or deleted a membership change. It must not resume
             a campaign for that term.
+        fallback: The state before its last step, if a crash may undo that step: see `may_be_undone`.
     """
 
     states: tuple[PastState, ...] = ()
     unsent: tuple[Unsent, ...] = ()
     closed_term: int = 0
+    fallback: SpecServer | None = None
 
     def with_state(self, left: SpecServer, kept: int, has_pending_writes: bool) -> "ServerPast":
         """Return the past after the server has left a state, and has kept that state's log up to `kept`."""
@@ -162,3 +165,39 @@ def find_unsent(step: msg.TraceStep, after: SpecServer) -> Iterator[Unsent]:
     )
     if request.term >= term and not is_behind:
         yield UnsentResponse(kind, request.sender, request.term, is_positive=True)
+
+
+def may_be_undone(step: msg.TraceStep, before: SpecServer, log: SpecLog) -> bool:
+    """Return whether `step` writes to the disk, and sends only messages that may have left before those writes.
+
+    If a server crashes within a step after it has sent anything, its adapter reports the whole step. But the message
+    may have been waiting since an earlier step, and then nobody relies on the writes.
+    """
+    state = step.state
+    if not step.sends or state.role == "leader" or (before.leader and state.term == before.current_term):
+        return False
+    if log is before.log and state.term == before.current_term and state.vote == before.voted_for:
+        return False
+    for message in step.sends:
+        if message.term > before.current_term and type(message) not in PRE_VOTES:
+            return False
+        if message.term == state.term:
+            is_vote = type(message) is msg.RequestVoteResponse and message.granted
+            is_new_vote = is_vote and message.to != before.voted_for
+            has_new_entries = (msg.acknowledged_index(message) or 0) > log.common_with(before.log)
+            if is_new_vote or has_new_entries or type(message) in SENDER_ROLES:
+                return False
+    return True
+
+
+def undo_step(before: SpecServer, after: SpecServer, disk: msg.TraceState, log: SpecLog) -> SpecServer:
+    """Return the state between `before` and `after` that has the given disk and log, or `after` if there is none."""
+    server = after if disk.term == after.current_term else before
+    first_vote = before.voted_for if disk.term == before.current_term else None
+    shortest = before.log.common_with(server.log)
+    is_prefix = log.last in (log.common_with(before.log), log.common_with(server.log))
+    is_vote_possible = disk.term == server.current_term and disk.vote in (first_vote, server.voted_for)
+    if not (is_vote_possible and is_prefix and log.last >= shortest):
+        return after
+    commit = min(server.commit_index, log.common_with(server.log))
+    return replace(server, voted_for=disk.vote, log=log, commit_index=commit, acknowledged=before.acknowledged)

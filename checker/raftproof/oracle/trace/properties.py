@@ -177,9 +177,9 @@ class SafetyProperties:
             self._check_committed(server, after, before.commit_index)
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
 
-    def lose_unsynced(self, server: str) -> None:
-        """Allow `server` to lose committed entries when it restarts, for traces in which a step need not be durable."""
-        self._must_keep.pop(server, None)
+    def lose_unsynced(self, server: str, kept: int = 0) -> None:
+        """Allow `server` to restart without its committed entries after `kept`, because a step was not durable."""
+        self._must_keep[server] = min(kept, self._must_keep.get(server, 0))
 
     def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
         """Allow `server` to restart from its disk. Return the state `before`, minus whatever a crash may lose.

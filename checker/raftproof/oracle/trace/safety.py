@@ -19,7 +19,7 @@ from raftproof.oracle.inference import FROM_LEADER, Content, content_of
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
-from raftproof.oracle.trace.past import ServerPast
+from raftproof.oracle.trace.past import ServerPast, may_be_undone, undo_step
 from raftproof.oracle.trace.properties import SafetyProperties, check_installed
 from raftproof.oracle.trace.reads import LinearizableReads
 from raftproof.wording import counted
@@ -95,6 +95,8 @@ class SafetyValidator:
                 'a step has "disk" or "pending", or ends a write: expected "pending_writes" in the header'
             )
         known = before or self._state_before_first_start(step)
+        if step.event == "start":
+            known = self._state_at_crash(step, known)
         members = step.state.configuration
         if members is not None and not members.voters:
             step = self._with_first_members(step)
@@ -117,6 +119,15 @@ class SafetyValidator:
                 self._check_content(step, message.prev_index, message.entries, is_sent=True)
         self._servers[step.server] = after
 
+    def _state_at_crash(self, start: msg.TraceStep, reported: SpecServer) -> SpecServer:
+        """Return the state in which a server crashed, which may be earlier than the last `reported` one."""
+        fallback = self._pasts[start.server].fallback
+        if fallback is None:
+            return reported
+        server = undo_step(fallback, reported, start.state, self._log_after(reported.log, start, None))
+        self._properties.lose_unsynced(start.server, kept=server.log.common_with(reported.log))
+        return server
+
     def _without_old_promises(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
         """Return the sent messages without late votes and acknowledgements, which say nothing about the new state."""
         for message in step.sends:
@@ -136,6 +147,9 @@ class SafetyValidator:
             past = past.with_state(before, kept, self._has_pending_writes)
         if log is not before.log and log.changes != before.log.changes:
             past = replace(past, closed_term=max(past.closed_term, state.term))
+        fallback = before if not self._has_pending_writes and may_be_undone(step, before, log) else None
+        if fallback is not past.fallback:
+            past = replace(past, fallback=fallback)
         self._pasts[step.server] = past.after_crash() if step.event == "start" else past
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
