@@ -26,14 +26,13 @@ final class EventLoop {
     final EventLoopServer server;
     /** The nanoseconds since the beginning of the run. */
     long now;
-    /** The number of the first timer that the latest step has set. */
-    long firstTimerOfStep;
 
     private final long epoch;
     private final Queue<Runnable> tasks = new ArrayDeque<>();
     private final Queue<Timer> timers =
             new PriorityQueue<>(Comparator.comparingLong(Timer::deadline).thenComparingLong(Timer::number));
     private final List<Timer> newTimers = new ArrayList<>();
+    private final List<Throwable> failures = new ArrayList<>();
     private long timersSet;
 
     EventLoop(long seed, EventLoopServer server) {
@@ -69,6 +68,7 @@ final class EventLoop {
 
     void clear() {
         tasks.clear();
+        failures.clear();
         timers.clear();
         newTimers.clear();
     }
@@ -77,7 +77,6 @@ final class EventLoop {
     void beginStep() {
         current = this;
         newTimers.clear();
-        firstTimerOfStep = timersSet;
     }
 
     /** Runs tasks until there is none, or until a future that the library waits for is done. */
@@ -89,28 +88,44 @@ final class EventLoop {
             try {
                 tasks.remove().run();
             } catch (RuntimeException failure) {
-                if (server == null) throw failure;
-                server.onException(failure);
+                report(failure);
             }
         }
     }
 
-    /**
-     * Advances to the next timer and runs it, unless it is due after `until` or its number is `setBefore` or more. If no
-     * timer is due, the clock advances to `until`.
-     */
-    Timer fireNext(long until, long setBefore) {
+    /** Notes a failure for the end of the step, because a caller in the library could catch it. Returns the failure. */
+    <T extends Throwable> T report(T failure) {
+        if (!failures.contains(failure)) failures.add(failure);
+        return failure;
+    }
+
+    private void runTasksAndRaiseFailures() {
+        runTasks(null);
+        var reported = List.copyOf(failures);
+        failures.clear();
+        for (var failure : reported) {
+            server.onException(failure instanceof RuntimeException unchecked ? unchecked : new CompletionException(failure));
+        }
+    }
+
+    /** Returns the deadline of the last timer that is due by a time, but at least the present time. */
+    long lastDeadline(long until) {
+        var due = timers.stream().filter(timer -> timer.deadline() <= until && !timer.handle().isDone());
+        return due.mapToLong(Timer::deadline).reduce(now, Math::max);
+    }
+
+    /** Advances to the next timer and runs it. If no timer is due by `until`, the clock advances to that time. */
+    Timer fireNext(long until) {
         while (!timers.isEmpty() && timers.peek().handle().isDone()) timers.remove();
         if (timers.isEmpty() || timers.peek().deadline() > until) {
             now = Math.max(now, until);
             return null;
         }
-        if (timers.peek().number() >= setBefore) return null;
         var timer = timers.remove();
         now = Math.max(now, timer.deadline());
         beginStep();
         execute(timer.task());
-        runTasks(null);
+        runTasksAndRaiseFailures();
         return timer;
     }
 
@@ -119,7 +134,7 @@ final class EventLoop {
         record Pause(long end, Timer timer) {}
         var due = new PriorityQueue<>(Comparator.comparingLong(Pause::end).thenComparingLong(each -> each.timer().number()));
         for (long skipped = 0; ; ) {
-            runTasks(null);
+            runTasksAndRaiseFailures();
             for (var timer : newTimers) {
                 if (skipped + timer.delay() <= BRIEF_PAUSE_NANOS) due.add(new Pause(skipped + timer.delay(), timer));
             }

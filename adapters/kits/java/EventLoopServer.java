@@ -82,14 +82,22 @@ abstract class EventLoopServer extends Server {
     @Override
     void crash() throws Exception {}
 
-    /** Handles an exception that has ended a task. Override this method to tolerate a known, harmless one. */
+    /** Handles an exception that the JDK would print, or a fatal one. Override this method to tolerate a harmless one. */
     void onException(RuntimeException failure) {
         throw failure;
     }
 
+    /**
+     * Returns whether the exception of a submitted or scheduled task is a failure. The JDK only stores such an exception
+     * in the task's future, which the library may never read.
+     */
+    boolean isFatal(Throwable stored) {
+        return false;
+    }
+
     /** Is called instead of Thread.start. Override this method to skip a thread, and do its work in {@link #settle}. */
     void startThread(Thread thread) {
-        throw new UnsupportedOperationException("the kit cannot run the library's own thread: override startThread");
+        throw loop.report(new UnsupportedOperationException("the kit cannot run the library's own thread: override startThread"));
     }
 
     // What you call
@@ -101,7 +109,7 @@ abstract class EventLoopServer extends Server {
 
     /** Sends a one-way message. */
     final void send(String to, Object message) {
-        send(to, describe(message), new OneWayMessage(name, message));
+        send(to, describeOrReport(message), new OneWayMessage(name, message));
     }
 
     /**
@@ -122,7 +130,7 @@ abstract class EventLoopServer extends Server {
             loop.schedule(expire, timeout.toNanos(), EventLoop.caller(), call.reply());
             calls.removeIf(other -> other.reply().isDone());
             calls.add(call);
-            send(peer, describe(request), call);
+            send(peer, describeOrReport(request), call);
         }
         return (CompletableFuture<T>) call.reply();
     }
@@ -228,6 +236,15 @@ abstract class EventLoopServer extends Server {
         }));
     }
 
+    /** A mistake of the adapter must not disappear in a future of the library. */
+    private Json describeOrReport(Object message) {
+        try {
+            return describe(message);
+        } catch (RuntimeException mistake) {
+            throw loop.report(mistake);
+        }
+    }
+
     private boolean isWaiting(RemoteCall call) {
         return !call.reply().isDone() && calls.stream().anyMatch(other -> other == call);
     }
@@ -259,15 +276,15 @@ abstract class EventLoopServer extends Server {
 
     /** Lets some time pass. */
     final void idle(long nanos) throws Exception {
-        fireTimers(loop.now + nanos, Long.MAX_VALUE, sent -> false);
+        fireTimers(loop.now + nanos, sent -> false);
     }
 
     /**
-     * Fires the timers that are due by a time and have a number below `setBefore`. Each timer with a visible effect is a
-     * step, after which `isEnough` gets the sent messages. Returns whether that has ended it.
+     * Fires the timers that are due by a time. Each timer with a visible effect is a step, after which `isEnough` gets
+     * the sent messages. Returns whether that has ended it.
      */
-    private boolean fireTimers(long until, long setBefore, Predicate<List<Json>> isEnough) throws Exception {
-        for (EventLoop.Timer timer; !hasCrashed() && (timer = loop.fireNext(until, setBefore)) != null; ) {
+    private boolean fireTimers(long until, Predicate<List<Json>> isEnough) throws Exception {
+        for (EventLoop.Timer timer; !hasCrashed() && (timer = loop.fireNext(until)) != null; ) {
             boolean isVisible = hasOutput() || hasCrashed() || failedCall != null || applied().size() != machine.size();
             if ((isVisible || !withoutMembers(state()).equals(withoutMembers(shown)))
                     && isEnough.test(reportStep(Json.of("timer", timer.toString())))) {
@@ -301,7 +318,7 @@ abstract class EventLoopServer extends Server {
         long longest = timing.maxElection().toNanos();
         int[] fired = {0};
         mayIdleUntil = 0;
-        fireTimers(led ? loop.now + longest : afterCalls(PATIENCE * longest), Long.MAX_VALUE, sent -> {
+        fireTimers(led ? loop.now + longest : afterCalls(PATIENCE * longest), sent -> {
             boolean asks = sent.stream().anyMatch(message -> VOTE_REQUESTS.contains(message.get("type")));
             return asks || led != leads() || (!sent.isEmpty() && ++fired[0] == MAX_TIMERS);
         });
@@ -315,10 +332,11 @@ abstract class EventLoopServer extends Server {
             idle(Math.min(interval, mayIdleUntil - loop.now));
             return;
         }
-        boolean hasSent = fireTimers(afterCalls(timing.maxElection().toNanos()), Long.MAX_VALUE, sent -> !sent.isEmpty() || !leads());
-        // Each follower may have its own timer. The timers that were just set must not fire, or the new calls would time
-        // out before any reply could arrive.
-        if (hasSent && leads()) fireTimers(loop.now + interval, loop.firstTimerOfStep, sent -> false);
+        // Each follower may have its own timer. These timers fire together, at the deadline of the last one, so that no
+        // time passes while the new calls are in flight.
+        loop.now = loop.lastDeadline(loop.now + interval);
+        boolean hasSent = fireTimers(afterCalls(timing.maxElection().toNanos()), sent -> !sent.isEmpty() || !leads());
+        if (hasSent && leads()) idle(0);
     }
 
     private void noteLeader(Json message) {

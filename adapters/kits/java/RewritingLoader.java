@@ -14,6 +14,7 @@ final class RewritingLoader extends URLClassLoader implements Opcodes {
     private static final String JDK = "VirtualJdk";
     private static final String FUTURE = "java/util/concurrent/CompletableFuture";
     private static final String EXECUTOR = "Ljava/util/concurrent/Executor;";
+    private static final String POOL = "Ljava/util/concurrent/ScheduledExecutorService;";
 
     /** The classes whose constructors are redirected, each to a subclass with the same constructors. */
     private static final Map<String, String> SUBCLASSES = Map.of(
@@ -31,6 +32,7 @@ final class RewritingLoader extends URLClassLoader implements Opcodes {
             "java/util/Random", Set.of("current"),
             "java/util/concurrent/Future", Set.of("get"),
             "java/util/concurrent/FutureTask", Set.of("get"),
+            "java/util/concurrent/ScheduledFuture", Set.of("get"),
             FUTURE, Set.of("get", "join", "orTimeout", "completeOnTimeout", "delayedExecutor"));
 
     private static final Set<String> REPLACEMENTS = new HashSet<>();
@@ -111,10 +113,9 @@ final class RewritingLoader extends URLClassLoader implements Opcodes {
                 uninitialized--;
                 super.visitMethodInsn(opcode, SUBCLASSES.get(owner), name, type, false);
             } else if (owner.equals("java/util/concurrent/Executors") && name.startsWith("new")) {
-                for (int i = Type.getArgumentCount(type); i > 0; i--) super.visitInsn(POP);
-                callKit("newExecutor", "()Ljava/util/concurrent/ScheduledExecutorService;");
+                replacePool(name.contains("Scheduled"), type);
             } else if (isOfFuture && name.endsWith("Async") && !type.contains(EXECUTOR)) {
-                callKit("newExecutor", "()Ljava/util/concurrent/ScheduledExecutorService;");
+                callKit("newExecutor", "()" + POOL);
                 super.visitMethodInsn(opcode, owner, name, type.replace(")", EXECUTOR + ")"), isInterface);
             } else if (owner.startsWith("java/time/") && name.equals("now") && type.startsWith("()")) {
                 callKit("systemUTC", "()Ljava/time/Clock;");
@@ -137,6 +138,16 @@ final class RewritingLoader extends URLClassLoader implements Opcodes {
                 }
             }
             super.visitInvokeDynamicInsn(name, type, bootstrap, arguments);
+        }
+
+        /** Replaces a factory method of Executors. Its ThreadFactory matters if an exception can end a thread. */
+        private void replacePool(boolean isScheduled, String type) {
+            if (!isScheduled && type.contains("ThreadFactory")) {
+                callKit("newExecutor", type.substring(0, type.indexOf(')') + 1) + POOL);
+                return;
+            }
+            for (int i = Type.getArgumentCount(type); i > 0; i--) super.visitInsn(POP);
+            callKit(isScheduled ? "newScheduledExecutor" : "newExecutor", "()" + POOL);
         }
 
         private void callKit(String name, String type) {

@@ -6,56 +6,65 @@ import java.util.concurrent.*;
  * that submits it. The constructors are those of ThreadPoolExecutor and ScheduledThreadPoolExecutor.
  */
 public final class VirtualExecutor extends ScheduledThreadPoolExecutor {
+    /** A scheduled pool keeps even the exceptions of `execute` in a future. Any other pool lets them end its thread. */
+    private final boolean isScheduled;
+    private boolean isStopped;
+
+    VirtualExecutor(boolean isScheduled, ThreadFactory factory, RejectedExecutionHandler handler) {
+        super(0, factory, handler);
+        this.isScheduled = isScheduled;
+    }
+
     public VirtualExecutor(int threads) {
-        super(0);
+        this(true, Thread::new, new AbortPolicy());
     }
 
     public VirtualExecutor(int threads, ThreadFactory factory) {
-        this(0);
+        this(true, factory, new AbortPolicy());
     }
 
     public VirtualExecutor(int threads, RejectedExecutionHandler handler) {
-        this(0);
+        this(true, Thread::new, handler);
     }
 
     public VirtualExecutor(int threads, ThreadFactory factory, RejectedExecutionHandler handler) {
-        this(0);
+        this(true, factory, handler);
     }
 
     public VirtualExecutor(int min, int max, long idle, TimeUnit unit, BlockingQueue<Runnable> queue) {
-        this(0);
+        this(false, Thread::new, new AbortPolicy());
     }
 
     public VirtualExecutor(int min, int max, long idle, TimeUnit unit, BlockingQueue<Runnable> queue, ThreadFactory factory) {
-        this(0);
+        this(false, factory, new AbortPolicy());
     }
 
     public VirtualExecutor(
             int min, int max, long idle, TimeUnit unit, BlockingQueue<Runnable> queue, RejectedExecutionHandler handler) {
-        this(0);
+        this(false, Thread::new, handler);
     }
 
     public VirtualExecutor(int min, int max, long idle, TimeUnit unit, BlockingQueue<Runnable> queue,
             ThreadFactory factory, RejectedExecutionHandler handler) {
-        this(0);
+        this(false, factory, handler);
     }
 
-    /** A task, which may repeat. An exception in a Runnable is a failure, because its future is rarely looked at. */
+    /** A task, which may repeat. As in the JDK, an exception ends it silently, unless the adapter calls that fatal. */
     private final class Task<T> extends FutureTask<T> implements ScheduledFuture<T> {
         private final EventLoop loop = EventLoop.current;
-        private final boolean hasResult;
         private String origin;
         private long deadline;
         private long period;
-        private Throwable failure;
 
-        Task(Callable<T> work, boolean hasResult) {
+        Task(Callable<T> work) {
             super(work);
-            this.hasResult = hasResult;
-            if (isShutdown()) throw new RejectedExecutionException("the executor has been shut down");
         }
 
         Task<T> after(long delay) {
+            if (isShutdown()) {
+                getRejectedExecutionHandler().rejectedExecution(this, VirtualExecutor.this);
+                return this;
+            }
             deadline = loop.now + delay;
             if (origin == null && (delay > 0 || period > 0)) origin = EventLoop.caller();
             if (delay > 0) loop.schedule(this, delay, origin, this);
@@ -65,15 +74,14 @@ public final class VirtualExecutor extends ScheduledThreadPoolExecutor {
 
         @Override
         public void run() {
+            if (isStopped) return;
             if (period == 0) super.run();
-            else if (!isShutdown() && runAndReset()) after(period);
-            if (hasResult || failure == null) return;
-            throw failure instanceof RuntimeException unchecked ? unchecked : new CompletionException(failure);
+            else if (!isShutdown() && runAndReset() && !isShutdown()) after(period);
         }
 
         @Override
         protected void setException(Throwable thrown) {
-            failure = thrown;
+            if (loop.server != null && loop.server.isFatal(thrown)) loop.report(thrown);
             super.setException(thrown);
         }
 
@@ -89,27 +97,62 @@ public final class VirtualExecutor extends ScheduledThreadPoolExecutor {
         }
 
         @Override
+        public String toString() {
+            return "of the library";
+        }
+
+        @Override
         public int compareTo(Delayed other) {
             return Long.compare(getDelay(TimeUnit.NANOSECONDS), other.getDelay(TimeUnit.NANOSECONDS));
         }
+    }
+
+    @Override
+    public void execute(Runnable task) {
+        super.execute(isScheduled ? task : () -> runAsThread(task));
+    }
+
+    /** Passes an exception to the library's handler for uncaught exceptions. Without one, the JDK would print it. */
+    private void runAsThread(Runnable task) {
+        try {
+            task.run();
+        } catch (Throwable failure) {
+            var thread = getThreadFactory().newThread(task);
+            var handler = thread.getUncaughtExceptionHandler();
+            boolean isHandled = handler.getClass() != ThreadGroup.class || Thread.getDefaultUncaughtExceptionHandler() != null;
+            if (isHandled) handler.uncaughtException(thread, failure);
+            else EventLoop.current.report(failure);
+        }
+    }
+
+    /** The message of a RejectedExecutionException includes this text, so it must not contain an address. */
+    @Override
+    public String toString() {
+        return "an executor";
+    }
+
+    @Override
+    public List<Runnable> shutdownNow() {
+        isStopped = true;
+        return super.shutdownNow();
     }
 
     // The superclass implements `execute` and `submit` by these methods.
 
     @Override
     public ScheduledFuture<?> schedule(Runnable task, long delay, TimeUnit unit) {
-        return new Task<>(Executors.callable(task), false).after(unit.toNanos(delay));
+        return new Task<>(Executors.callable(task)).after(unit.toNanos(delay));
     }
 
     @Override
     public <T> ScheduledFuture<T> schedule(Callable<T> task, long delay, TimeUnit unit) {
-        return new Task<>(task, true).after(unit.toNanos(delay));
+        return new Task<>(task).after(unit.toNanos(delay));
     }
 
     @Override
     public ScheduledFuture<?> scheduleAtFixedRate(Runnable work, long delay, long period, TimeUnit unit) {
         if (period <= 0) throw new IllegalArgumentException("the period must be positive");
-        var task = new Task<>(Executors.callable(work), false);
+        var task = new Task<>(Executors.callable(work));
         task.period = unit.toNanos(period);
         return task.after(unit.toNanos(delay));
     }

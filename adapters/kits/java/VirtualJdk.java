@@ -62,6 +62,18 @@ public final class VirtualJdk {
     // Executors and timeouts
 
     public static ScheduledExecutorService newExecutor() {
+        return newExecutor(Thread::new);
+    }
+
+    public static ScheduledExecutorService newExecutor(ThreadFactory factory) {
+        return new VirtualExecutor(false, factory, new ThreadPoolExecutor.AbortPolicy());
+    }
+
+    public static ScheduledExecutorService newExecutor(int threads, ThreadFactory factory) {
+        return newExecutor(factory);
+    }
+
+    public static ScheduledExecutorService newScheduledExecutor() {
         return new VirtualExecutor(0);
     }
 
@@ -92,7 +104,7 @@ public final class VirtualJdk {
     }
 
     public static void refuseTimer() {
-        throw new UnsupportedOperationException("the kit cannot control the thread of a java.util.Timer");
+        throw EventLoop.current.report(new UnsupportedOperationException("the kit cannot control the thread of a java.util.Timer"));
     }
 
     public static <T> T get(Future<T> future) throws InterruptedException, ExecutionException {
@@ -109,11 +121,12 @@ public final class VirtualJdk {
         return future.join();
     }
 
-    /** Runs the server's tasks until a future is done. Throws an Error otherwise, which few libraries would catch. */
+    /** Runs the server's tasks until a future is done. Otherwise the step fails, even if the library catches the Error. */
     static void await(Future<?> future) {
         EventLoop.current.runTasks(future);
         if (!future.isDone()) {
-            throw new AssertionError("the kit has only one thread, so nothing may block until a timer fires or a reply arrives");
+            var limit = "the kit has only one thread, so nothing may block until a timer fires or a reply arrives";
+            throw EventLoop.current.report(new AssertionError(limit));
         }
     }
 }

@@ -36,6 +36,12 @@ class Clock {
     return first;
   }
 
+  /** Return the deadline of the last timer that is due by a time, but at least the present time. */
+  lastDeadline(until) {
+    const deadlines = [...this.timers].map((timer) => timer.deadline);
+    return Math.max(this.now, ...deadlines.filter((deadline) => deadline <= until));
+  }
+
   cancelAll() {
     this.timers.clear();
   }
@@ -114,7 +120,11 @@ class Timer {
   }
 }
 
-const starter = (repeats) => (callback, delay, ...values) => new Timer(() => callback(...values), delay, repeats);
+const starter = (repeats) => (callback, delay, ...values) => {
+  if (typeof callback !== "function") throw new TypeError('The "callback" argument must be of type function');
+  const timer = new Timer(() => callback.apply(timer, values), delay, repeats);
+  return timer;
+};
 
 function cancel(timer) {
   (timer instanceof Timer ? timer : [...current.timers].find(({ id }) => id === Number(timer)))?.close();
@@ -137,6 +147,7 @@ replacements.setTimeout[promisify.custom] = sleep;
 Object.assign(globalThis, replacements);
 Object.assign(timers, replacements);
 timerPromises.setTimeout = sleep;
+timerPromises.scheduler.wait = (delay, options) => sleep(delay, undefined, options);
 timerPromises.setInterval = async function* (delay, value, options) {
   for (;;) yield await sleep(delay, value, options);
 };

@@ -14,10 +14,16 @@ const OWN_WORK = ["Immediate", "FSReqCallback", "FSReqPromise", "CloseReq"];
 /** The exceptions and rejections that nobody has caught. */
 const uncaught = [];
 
+/** Collect the exceptions that would end a real process, which they do unless the library has its own listener. */
 function catchUncaught() {
   Error.stackTraceLimit = MAX_FRAMES;
-  process.on("unhandledRejection", (error) => uncaught.push(error));
-  process.on("uncaughtException", (error) => uncaught.push(error));
+  // These listeners come first, because one that was added with `once` is no longer counted after it has run.
+  process.prependListener("unhandledRejection", (error) => {
+    if (process.listenerCount("unhandledRejection") === 1) process.emit("uncaughtException", error, "unhandledRejection");
+  });
+  process.prependListener("uncaughtException", (error) => {
+    if (process.listenerCount("uncaughtException") === 1) uncaught.push(error);
+  });
 }
 
 function rethrow(error) {

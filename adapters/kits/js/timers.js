@@ -168,7 +168,7 @@ class LoopMember extends Member {
     try {
       timer.fire();
     } catch (error) {
-      this.server.onException(error);
+      process.emit("uncaughtException", error, "uncaughtException");
     }
   }
 
@@ -190,11 +190,10 @@ class LoopMember extends Member {
 
   // Timers
 
-  /** Fire the timers that are due by a time and have a number below `setBefore`. Yield after each visible effect. */
-  async *#fireTimers(until, setBefore = Infinity) {
+  /** Fire the timers that are due by a time. Yield after each visible effect. */
+  async *#fireTimers(until) {
     const { clock } = this.server.host;
     for (let timer; (timer = clock.nextTimer())?.deadline <= until + ROUNDING_MS; ) {
-      if (timer.number >= setBefore) return;
       clock.now = Math.max(clock.now, timer.deadline);
       this.#firstTimerOfStep = clock.nextNumber;
       this.#fire(timer);
@@ -238,13 +237,15 @@ class LoopMember extends Member {
   async *#untilHeartbeat() {
     const { heartbeat, maxElection } = this.#timing;
     if (!this.leads) return yield* this.#fireTimers(Math.min(this.now + heartbeat, this.#mayIdleUntil));
+    // Each follower may have its own timer. These timers fire together, at the deadline of the last one, so that no time
+    // passes while the new calls are in flight.
+    const { clock } = this.server.host;
+    clock.now = clock.lastDeadline(this.now + heartbeat + ROUNDING_MS);
     for await (const cause of this.#fireTimers(this.#afterCalls(maxElection))) {
       const hasSent = this.server.host.sent.length > 0;
       yield cause;
       if (!this.leads) return;
-      // Each follower may have its own timer. The timers that were just set must not fire, or the new calls would time
-      // out before any reply could arrive.
-      if (hasSent) return yield* this.#fireTimers(this.now + heartbeat, this.#firstTimerOfStep);
+      if (hasSent) return yield* this.#fireTimers(this.now);
     }
   }
 

@@ -49,6 +49,11 @@ public final class Adapter extends EventLoopServer implements Raft.Io {
         if (!raft.propose(value).join()) refuse(value);
     }
 
+    // The JDK is silent about the exception of a timer or a submitted task. These exceptions are bugs in any case.
+    boolean isFatal(Throwable stored) {
+        return stored instanceof Error || stored instanceof NullPointerException || stored instanceof IndexOutOfBoundsException;
+    }
+
     // LIBRARY: read the state, the log and (optionally) the state machine of the running server.
     Json state() {
         return Json.state(raft.term, raft.vote, raft.role.name().toLowerCase(Locale.ROOT), raft.commit, raft.log.size());

@@ -18,6 +18,9 @@ class Adapter(EventLoopServer):
     can = ("crash_after", "batch")
     # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
 
+    # asyncio is silent about a failed task as long as the library keeps it. These exceptions are bugs in any case.
+    fatal_exceptions = (AssertionError, AttributeError, NameError, TypeError)
+
     def __init__(self, host: Host) -> None:
         super().__init__(host)
         self.disk = {"term": 0, "vote": None, "log": []}

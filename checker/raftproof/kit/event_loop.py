@@ -39,12 +39,17 @@ class UnreachableError(CallError, ConnectionError):
 
 
 class RemoteCall(NamedTuple):
-    """The message that begins a call. The `reply` is the caller's future, which ends at the latest at the deadline."""
+    """The message that begins a call. The `reply` is the caller's future, which ends at the latest at the deadline.
+
+    The caller removes the error of a failed call from `failures`. The future must not store the error: the kit keeps
+    all messages, so the traceback would keep the library's tasks alive, and hide their unread exceptions.
+    """
 
     peer: str
     request: Any
     reply: asyncio.Future[Any]
     deadline: float
+    failures: list[CallError]
 
 
 class RemoteReply(NamedTuple):
@@ -69,17 +74,21 @@ class EventLoopServer(Server):
     Every method that gives the library an input may be a coroutine, and may wait as long as it likes. This includes
     the optional methods of `Server`, such as `read`, `compact` and `change`. At a crash, all tasks and timers stop.
 
-    An exception that no task handles is a failure of the library, unless a failed call has caused it.
+    An exception is a failure of the library if asyncio would log it: it has ended a callback, or it has ended a task
+    or a future whose result nothing can read any more.
 
     Attributes:
         timing: The library's timers, as a `LibraryTiming`. By default, the kit measures them. If you state them,
             raftproof also checks that the library keeps to them.
+        fatal_exceptions: The types of exceptions that are failures as soon as they end a task, even if the library
+            keeps that task and may read its result later.
         loop: The event loop of the running server.
     """
 
     header: ClassVar[Mapping[str, str]] = {"network": "unordered"}
     can = ()  # no hash can see where a coroutine waits
     timing: ClassVar[LibraryTiming | None] = None
+    fatal_exceptions: ClassVar[tuple[type[BaseException], ...]] = ()
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
@@ -107,12 +116,15 @@ class EventLoopServer(Server):
         """
         if peer == self.host.name:
             return deepcopy(await result_of(self.respond(peer, deepcopy(request))))
-        call = RemoteCall(peer, deepcopy(request), self.loop.create_future(), self.loop.now + timeout)
+        call = RemoteCall(peer, deepcopy(request), self.loop.create_future(), self.loop.now + timeout, [])
         timer = self.loop.call_later(timeout, fail_call, call, CallTimeoutError(f"no reply from server {peer}"))
         self.waiting_calls.append(call)
         self.host.send(peer, call)
         try:
-            return await call.reply
+            result = await call.reply
+            if call.failures:
+                raise call.failures.pop()
+            return result
         except (CallError, asyncio.CancelledError):  # the library may have a timeout of its own
             self.failed_calls.append(call)
             raise
@@ -160,4 +172,5 @@ async def result_of(result: Any) -> Any:
 
 def fail_call(call: RemoteCall, error: CallError) -> None:
     if not call.reply.done():
-        call.reply.set_exception(error)
+        call.failures.append(error)
+        call.reply.set_result(None)

@@ -7,17 +7,17 @@ import gc
 import sys
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import Context
 from functools import cache, wraps
 from heapq import heappop, heappush
-from math import inf
 from pathlib import PurePath
 from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
 from raftproof.kit.failures import is_runtime
+from raftproof.kit.unread import ErrorContext, UnreadExceptions
 
 MAX_CALLBACKS = 100_000
 
@@ -52,8 +52,6 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     Attributes:
         now: The time in seconds.
-        first_timer_of_step: The number of the first timer that the latest step has set, if it has set any.
-        errors: The exceptions of callbacks and tasks that nothing has handled. The caller removes them.
     """
 
     _ready: deque[asyncio.Handle]
@@ -61,13 +59,12 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def __init__(self, now: float) -> None:
         super().__init__()
         self.now = now
-        self.first_timer_of_step = 0
         self._timers_set = 0
-        self.errors: list[BaseException] = []
+        self._errors: list[BaseException] = []
         self._timers: list[Timer] = []  # a heap
         self._new_timers: list[Timer] = []
         self._tasks: dict[asyncio.Task[Any], None] = {}  # ordered, and safe from the garbage collector
-        self._ended_tasks: list[asyncio.Task[Any]] = []
+        self._unread = UnreadExceptions()
 
     def __del__(self) -> None:
         """Do not warn of an open loop: this one has no resources."""
@@ -92,12 +89,31 @@ class SteppedLoop(asyncio.BaseEventLoop):
         else:
             self._ready.clear()
             raise RuntimeError("a task spins without waiting for a timer or a message")
-        # asyncio would log an exception that nobody retrieves only when the garbage collector finds its task.
-        self.errors += [error for task in self._ended_tasks if task._log_traceback and (error := task.exception())]
-        self._ended_tasks.clear()
 
-    def fire_next(self, until: float, set_before: float = inf) -> Timer | None:
-        """Advance to the next timer and run it, unless it is due after `until` or its number is `set_before` or more.
+    def take_errors(self, server: object, fatal: tuple[type[BaseException], ...] = ()) -> list[BaseException]:
+        """Return the exceptions that asyncio would have logged since the last call, and unread ones that are fatal."""
+        self._errors += self._unread.take_instances(fatal)
+        for context in self._unread.take_lost(server):
+            with self.running():
+                super().call_exception_handler(context)  # the library may have set its own handler
+        errors, self._errors = self._errors, []
+        return errors
+
+    def start_input(self, work: Coroutine[Any, Any, Any]) -> None:
+        """Run a coroutine of the adapter. The kit is its caller, so no handler of the library gets its exception."""
+        self.create_task(work).add_done_callback(self._end_input)
+
+    def _end_input(self, task: asyncio.Task[Any]) -> None:
+        if not task.cancelled() and (error := task.exception()):
+            self._errors.append(error)
+
+    def last_deadline(self, until: float) -> float:
+        """Return the deadline of the last timer that is due by a time, but at least the present time."""
+        due = (timer for timer in self._timers if timer.deadline <= until + ROUNDING_S)
+        return max([self.now, *(timer.deadline for timer in due if not timer.handle.cancelled())])
+
+    def fire_next(self, until: float) -> Timer | None:
+        """Advance to the next timer and run it, unless it is due after `until`.
 
         If no timer is due, the clock advances to `until`.
         """
@@ -105,8 +121,6 @@ class SteppedLoop(asyncio.BaseEventLoop):
             heappop(self._timers)
         if not self._timers or self._timers[0].deadline > until + ROUNDING_S:
             self.now = max(self.now, until)
-            return None
-        if self._timers[0].number >= set_before:
             return None
         timer = heappop(self._timers)
         self.now = max(self.now, timer.deadline)
@@ -122,7 +136,6 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def begin_step(self) -> None:
         """Note that the timers which are already set do not belong to the next step."""
         self._new_timers.clear()
-        self.first_timer_of_step = self._timers_set
 
     def skip_brief_pauses(self) -> None:
         """Fire the timers of the present step that would be due within `BRIEF_PAUSE_S`, without moving the clock.
@@ -179,11 +192,22 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     def _note_end(self, task: asyncio.Task[Any]) -> None:
         del self._tasks[task]
-        self._ended_tasks.append(task)
+        self._unread.watch(task)
 
-    def call_exception_handler(self, context: dict[str, Any]) -> None:
-        if "handle" in context and "exception" in context:
-            self.errors.append(context["exception"])
+    def create_future(self) -> asyncio.Future[Any]:
+        future = super().create_future()
+        future.add_done_callback(self._unread.watch)
+        return future
+
+    def call_exception_handler(self, context: ErrorContext) -> None:
+        if "future" in context and context.get("message", "").endswith("never retrieved"):
+            self._unread.note_destruction(context)
+        elif "exception" in context:
+            super().call_exception_handler(context)
+
+    def default_exception_handler(self, context: ErrorContext) -> None:
+        if context.get("exception") is not None:
+            self._errors.append(context["exception"])
 
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         async def run() -> Any:

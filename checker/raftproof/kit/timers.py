@@ -13,7 +13,6 @@ from itertools import count, pairwise
 from typing import Any
 
 from raftproof.kit.event_loop import (
-    CallError,
     EventLoopServer,
     LibraryTiming,
     RemoteCall,
@@ -157,7 +156,7 @@ class ObservedLoopServer(ObservedServer):
         loop.begin_step()
         with loop.running():
             if isinstance(result := action(), Awaitable):
-                loop.create_task(result_of(result))
+                loop.start_input(result_of(result))
         loop.skip_brief_pauses()
         self._raise_errors()
 
@@ -166,10 +165,8 @@ class ObservedLoopServer(ObservedServer):
         random.seed(f"{self.server.host.seed} {self.server.host.name} {next(self._seeds)}")
 
     def _raise_errors(self) -> None:
-        errors, self.server.loop.errors = self.server.loop.errors, []
-        for error in errors:
-            if not stems_from_call(error):
-                self.server.on_exception(error)
+        for error in self.server.loop.take_errors(self.server, self.server.fatal_exceptions):
+            self.server.on_exception(error)
 
     def _receive(self, sender: str, message: Any) -> None:
         if isinstance(message, RemoteReply):
@@ -200,13 +197,13 @@ class ObservedLoopServer(ObservedServer):
 
     # Timers
 
-    def _fire_timers(self, until: float, set_before: float = math.inf) -> Iterator[Json]:
+    def _fire_timers(self, until: float) -> Iterator[Json]:
         """Fire the timers that are due by a time, and yield after each timer with a visible effect."""
         server, host = self.server, self.server.host
         self._seed()
         server.failed_calls.clear()  # an earlier input may have cancelled calls that it no longer needed
         applied = len(self._applied)
-        while timer := server.loop.fire_next(until, set_before):
+        while timer := server.loop.fire_next(until):
             self._raise_errors()
             has_output = host.sent or host.answers or host.refused or host.has_crashed or server.failed_calls
             has_writes = host.writes and not self._has_pending_writes
@@ -241,16 +238,16 @@ class ObservedLoopServer(ObservedServer):
         if not self._leads():
             yield from self._fire_timers(min(loop.now + heartbeat, self._may_idle_until))
             return
+        # Each follower may have its own timer. These timers fire together, at the deadline of the last one, so that no
+        # time passes while the new calls are in flight.
+        loop.now = loop.last_deadline(loop.now + heartbeat)
         for cause in self._fire_timers(self._after_calls(self._timing.max_election)):
             has_sent = bool(self.server.host.sent)
             yield cause
             if not self._leads():
                 return
             if has_sent:
-                # Each follower may have its own timer. The timers that were just set must not fire, or the new calls
-                # would time out before any reply could arrive.
-                timers = self._fire_timers(loop.now + heartbeat, set_before=loop.first_timer_of_step)
-                yield from timers
+                yield from self._fire_timers(loop.now)
                 return
 
     def _leads(self) -> bool:
@@ -267,12 +264,6 @@ class ObservedLoopServer(ObservedServer):
 def is_late(message: Any) -> bool:
     """Return whether a message is the reply to a call that has ended, or whose caller has crashed."""
     return isinstance(message, RemoteReply) and message.call.reply.done()
-
-
-def stems_from_call(error: BaseException | None) -> bool:
-    while error is not None and not isinstance(error, CallError):
-        error = error.__cause__ or error.__context__
-    return error is not None
 
 
 class MeasuredCluster:

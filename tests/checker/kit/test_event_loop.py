@@ -124,7 +124,18 @@ class BeatsSlowly(Raft):
             self.for_each_peer(self.replicate)
 
 
+class GathersItsVotes(Raft):
+    """`gather` reads the exception of a failed call only when the last call has ended."""
+
+    def for_each_peer(self, work: Any) -> None:
+        self.gathered = asyncio.gather(*map(work, self.peers), return_exceptions=True)
+
+    async def request_vote(self, peer: str) -> None:
+        await asyncio.wait_for(super().request_vote(peer), 0.08)
+
+
 DESIGNS = [
+    GathersItsVotes,
     RetriesItsVoteRequests,
     BeatsSlowly,
     PollsItsDeadline,
@@ -213,20 +224,51 @@ def test_a_crash_runs_no_clean_up(cluster_of: Callable[..., Cluster]) -> None:
     assert cluster.states["1"].term == 1
 
 
-@pytest.mark.parametrize(("error", "is_failure"), [(ConnectionError, False), (KeyError, True)])
-def test_an_exception_in_a_forgotten_task_is_a_failure_unless_a_call_has_caused_it(
-    error: type[Exception], is_failure: bool, cluster_of: Callable[..., Cluster]
-) -> None:
-    class Careless(Raft):
-        async def request_vote(self, peer: str) -> None:
-            if error is KeyError:
-                raise KeyError(peer)
-            await self.call(peer, {"type": "RequestVote", "term": self.term, "last_index": 0, "last_term": 0})
-
-    cluster = cluster_of(Careless, timing=LibraryTiming(0.05, 0.15, 0.3))
-    cluster.ask({"do": "begin", "servers": ["1", "2"]})
+def errors_of_two_campaigns(cluster: Cluster) -> list[str]:
+    """Return the types of the exceptions of a candidate whose calls time out, each in its own step."""
+    cluster.ask({"do": "begin", "servers": ["1", "2", "3"]})
     responses = [cluster.ask({"do": "timeout", "server": "1"}) for _ in range(2)]
-    assert ["error" in response for response in responses] == [is_failure] * 2
+    return [response["error"].partition(":")[0] for response in responses if "error" in response]
+
+
+def test_a_gathered_timeout_is_no_failure(cluster_of: Callable[..., Cluster]) -> None:
+    assert errors_of_two_campaigns(cluster_of(GathersItsVotes, timing=LibraryTiming(0.05, 0.15, 0.3))) == []
+
+
+@pytest.mark.parametrize(("error", "reported"), [(AssertionError, ["AssertionError"] * 2), (OSError, [])])
+def test_a_kept_task_fails_only_with_a_fatal_exception(
+    error: type[Exception], reported: list[str], cluster_of: Callable[..., Cluster]
+) -> None:
+    class KeepsItsTasks(Raft):
+        def for_each_peer(self, work: Any) -> None:
+            self.tasks.add(asyncio.create_task(work("2")))
+
+        async def request_vote(self, peer: str) -> None:
+            raise error
+
+    assert errors_of_two_campaigns(cluster_of(KeepsItsTasks, timing=LibraryTiming(0.05, 0.15, 0.3))) == reported
+
+
+@pytest.mark.parametrize("library", [Raft, HasALoopForEachPeer])
+def test_the_calls_of_a_heartbeat_take_no_time(library: type, cluster_of: Callable[..., Cluster]) -> None:
+    latencies = []
+
+    class MeasuresItsCalls(library):
+        call_timeout = 1
+
+        async def replicate(self, peer: str) -> None:
+            start = monotonic()
+            await super().replicate(peer)
+            latencies.append(monotonic() - start)
+
+    cluster = ScriptedCluster(cluster_of(MeasuresItsCalls, timing=LibraryTiming(0.05, 0.15, 0.3)), "123")
+    cluster.elect("1", "123")
+    cluster.settle("123")
+    latencies.clear()
+    for _ in range(4):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("123")
+    assert latencies == [0] * 8
 
 
 def test_code_outside_a_server_keeps_the_real_time(cluster_of: Callable[..., Cluster]) -> None:

@@ -1,0 +1,83 @@
+"""Find out deterministically when nothing can read the exception of a future any more.
+
+asyncio logs such an exception when the future is destroyed. If the future is part of a reference cycle, that moment
+depends on the garbage collector, so the same schedule could fail in a different step each time.
+"""
+
+import asyncio
+import gc
+import weakref
+from types import ModuleType
+from typing import Any, ClassVar
+
+ErrorContext = dict[str, Any]
+"""The argument of an event loop's exception handler."""
+
+
+class UnreadExceptions:
+    """Keeps the failed futures of a loop alive, except during `take_lost`, so that they are destroyed only there."""
+
+    _is_collector_running: ClassVar[bool] = False
+
+    def __init__(self) -> None:
+        self._futures: list[asyncio.Future[Any]] = []
+        self._released: dict[int, ErrorContext | None] = {}  # by the id of the future, in the order of their failures
+        self._lost: list[ErrorContext] = []
+        if self._note_collection not in gc.callbacks:
+            gc.callbacks.append(self._note_collection)
+
+    @classmethod
+    def _note_collection(cls, phase: str, _statistics: object) -> None:
+        cls._is_collector_running = phase == "start"
+
+    def watch(self, ended: asyncio.Future[Any]) -> None:
+        if is_unread(ended):
+            self._futures.append(ended)
+
+    def note_destruction(self, context: ErrorContext) -> None:
+        """Take the report that a future makes as it is destroyed."""
+        if id(context["future"]) in self._released:
+            self._released[id(context["future"])] = context
+        elif not self._is_collector_running:
+            # The loop has not created this future, so only its reference count gives a reproducible moment.
+            self._lost.append(context)
+
+    def take_instances(self, types: tuple[type[BaseException], ...]) -> list[BaseException]:
+        """Read the exceptions of some types, even if the library still holds their futures."""
+        matching = [future for future in self._futures if is_unread(future) and isinstance(future._exception, types)]
+        return [error for future in matching if (error := future.exception())]
+
+    def take_lost(self, owner: object) -> list[ErrorContext]:
+        """Return the reports of the failed futures that have become garbage. `owner` probably refers to the others."""
+        if self._futures:
+            references = [weakref.ref(future) for future in self._futures if is_unread(future)]
+            self._released = {id(reference()): None for reference in references}
+            self._futures.clear()
+            survivors = {id(reference()) for reference in references if reference() is not None}
+            if not refers_to_all(owner, survivors):  # this only saves time, because a collection scans the whole heap
+                gc.collect()
+            alive = [future for reference in references if (future := reference()) is not None]
+            self._futures = list(filter(is_unread, alive))
+            self._lost += filter(None, self._released.values())
+            self._released = {}
+        lost, self._lost = self._lost, []
+        return lost
+
+
+def is_unread(future: asyncio.Future[Any]) -> bool:
+    return future._log_traceback
+
+
+def refers_to_all(root: object, wanted_ids: set[int]) -> bool:
+    """Return whether some objects can be reached from the root, without a detour through a class or a module."""
+    seen: set[int] = set()
+    level = [root]
+    while level and not wanted_ids <= seen:
+        found = {id(value): value for value in filter(gc.is_tracked, gc.get_referents(*level))}
+        level = [value for key, value in found.items() if key not in seen and not is_global(value)]
+        seen.update(found)
+    return wanted_ids <= seen
+
+
+def is_global(value: object) -> bool:
+    return issubclass(type(value), (type, ModuleType)) or (type(value) is dict and "__spec__" in value)
