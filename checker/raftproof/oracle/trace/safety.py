@@ -141,8 +141,11 @@ class SafetyValidator:
             return
         state = step.state
         past = self._pasts[step.server]
-        kept = log.last if log is before.log else log.common_with(before.log)
         has_new_role = before.leader != (state.role == "leader") or before.candidate != (state.role == "candidate")
+        is_disk_unchanged = log is before.log and before.current_term == state.term and before.voted_for == state.vote
+        if is_disk_unchanged and not has_new_role and past.fallback is None and step.event != "start":
+            return  # most steps end here
+        kept = log.last if log is before.log else log.common_with(before.log)
         if has_new_role or before.current_term != state.term or kept < before.log.last:
             past = past.with_state(before, kept, self._has_pending_writes)
         if log is not before.log and log.changes != before.log.changes:

@@ -276,17 +276,20 @@ class TraceValidator(SafetyValidator):
         self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
     ) -> ObservedStep:
         """Return the actions that explain a step without pending writes, and check the messages that it sends."""
-        origins = [self._earlier_origin(message, before) for message in step.sends]
+        late_contents = {}
+        for position, message in enumerate(step.sends):
+            if origin := self._earlier_origin(message, before):
+                late_contents[position] = self._content_of(message, origin)
         own_step = step
-        if any(origins):  # a late response says nothing about how the server handles the present request
-            own_sends = (message for message, origin in zip(step.sends, origins, strict=True) if origin is None)
+        if late_contents:  # a late response says nothing about how the server handles the present request
+            own_sends = (message for position, message in enumerate(step.sends) if position not in late_contents)
             own_step = replace(step, sends=tuple(own_sends))
         sequence = self._explained(own_step, before, content, log)
-        for message, origin in zip(step.sends, origins, strict=True):
-            if origin is None:
-                self._check_sent(sequence, message)
+        for position, message in enumerate(step.sends):
+            if position in late_contents:
+                self._send(message, late_contents[position])
             else:
-                self._send(message, self._content_of(message, origin))
+                self._check_sent(sequence, message)
         if self._remembers_past and (unsent := list(find_unsent(own_step, sequence.now))):
             self._pasts[step.server] = self._pasts[step.server].with_unsent(unsent)
             if type(content) is Append:
