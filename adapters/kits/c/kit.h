@@ -243,6 +243,9 @@ void kit_restore(KitHost *host, KitEntries snapshot);
 // Answer a read from the present state machine.
 void kit_answer(KitHost *host, uint64_t read);
 
+// Answer a read with the result of another server, whose state machine had `applied` entries when it executed the read.
+void kit_relay_answer(KitHost *host, uint64_t read, size_t applied);
+
 // Report that the library has refused a client's request, now or after it had accepted the request at first.
 // `request` is the value of a write, "change" for a membership change, or "transfer". The kit copies it.
 void kit_refuse(KitHost *host, const char *request);

@@ -156,7 +156,12 @@ void kit_apply(KitHost *host, KitEntry entry) { overwrite(&host->applied, host->
 void kit_restore(KitHost *host, KitEntries snapshot) { kit_copy(&host->applied, snapshot); }
 
 void kit_answer(KitHost *host, uint64_t read) {
-    Answer answer = {read, host->applied.count};
+    kit_relay_answer(host, read, host->applied.count);
+}
+
+void kit_relay_answer(KitHost *host, uint64_t read, size_t applied) {
+    (void)host;
+    Answer answer = {read, applied};
     if (!kit_effects.has_crashed) kit_put_bytes(kit_effects.answers, &answer, sizeof answer);
 }
 
