@@ -20,7 +20,7 @@ import threading
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, as_completed, wait
 from contextlib import chdir, closing, contextmanager, redirect_stdout, suppress
 from functools import cache
 from importlib import import_module
@@ -120,11 +120,17 @@ class Tasks:
         return map(function, items)
 
     def completed(
-        self, function: Callable[[T], R], items: Iterable[T], width: int, in_new_process: bool = True
+        self,
+        function: Callable[[T], R],
+        items: Iterable[T],
+        width: int,
+        in_new_process: bool = True,
+        while_waiting: Callable[[], None] | None = None,
     ) -> Iterator[tuple[T, R | None]]:
         """Run `width` tasks at a time; yield results as they come, None for a lost worker.
 
-        After the last result, workers that may be reused stay for the next call.
+        After the last result, workers that may be reused stay for the next call. `while_waiting` is called after each
+        second in which other processes have delivered no result.
         """
         return ((item, function(item)) for item in items)
 
@@ -150,12 +156,19 @@ class RemoteTasks(Tasks):
             self.close()
 
     def completed(
-        self, function: Callable[[T], R], items: Iterable[T], width: int, in_new_process: bool = True
+        self,
+        function: Callable[[T], R],
+        items: Iterable[T],
+        width: int,
+        in_new_process: bool = True,
+        while_waiting: Callable[[], None] | None = None,
     ) -> Iterator[tuple[T, R | None]]:
         futures = ((self._submit(function, item, in_new_process), item) for item in items)
         try:
             running = dict(islice(futures, width))
             while running:
+                while while_waiting and not wait(running, timeout=1, return_when=FIRST_COMPLETED).done:
+                    while_waiting()
                 future = next(as_completed(running))
                 try:
                     result = result_of(future)

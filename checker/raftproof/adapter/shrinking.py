@@ -16,6 +16,11 @@ Attempt = Callable[[Schedule], Schedule | None]
 
 MIN_MEMBERS = 3
 
+BASIC_EVENTS = ("timeout", "heartbeat", "tick", "deliver", "propose", "complete")
+
+SUFFIX_GROWTH = 1.25
+"""Each suffix is this much longer than the previous one, because trying all of them would take quadratic time."""
+
 MAX_WINDOW = 4
 """An election with one voter, or a write with its acknowledgement, has three or four events."""
 
@@ -78,9 +83,11 @@ def complexity(schedule: Schedule) -> tuple[int, ...]:
 def suffixes(schedule: Schedule) -> Iterator[Schedule]:
     """Begin at a later election, the last one first. Most of a long run only leads to a cluster that has a leader."""
     events = schedule.events
-    for position in range(len(events) - 1, 0, -1):
-        if events[position].do == "timeout":
-            yield schedule._replace(events=events[position:])
+    tried = 0
+    for length in range(1, len(events)):
+        if events[-length].do == "timeout" and length >= SUFFIX_GROWTH * tried:
+            tried = length
+            yield schedule._replace(events=events[-length:])
 
 
 def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
@@ -95,8 +102,11 @@ def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
 
 
 def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
-    """Leave out all events of one kind, or of one server."""
+    """Leave out all events of one kind, or of one server. Few faults need the rarer kinds, so try these together."""
     events = schedule.events
+    for kept in (BASIC_EVENTS, (*BASIC_EVENTS, "crash", "restart", *(event.do for event in events[-1:]))):
+        if any(event.do not in kept for event in events):
+            yield schedule._replace(events=tuple(event for event in events if event.do in kept))
     for do in dict.fromkeys(event.do for event in events):
         yield schedule._replace(events=tuple(event for event in events if event.do != do))
     for server in dict.fromkeys(event.server for event in events):

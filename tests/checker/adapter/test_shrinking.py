@@ -5,10 +5,17 @@ from typing import Any
 
 import pytest
 
-from raftproof.adapter.findings.reproductions import deviation_symptoms, schedule_showing, violation_symptom
+from raftproof.adapter.findings.reproductions import (
+    deviation_symptoms,
+    reproduction_of,
+    schedule_showing,
+    shrunk_reproduction,
+    violation_symptom,
+)
 from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.adapter.shrinking import suffixes
 from raftproof.findings.symptoms import Symptom
 from raftproof.raft import MUTANTS
 from tests.checker.adapter.adapters import (
@@ -95,6 +102,20 @@ def test_shrinking_ends_at_its_limit() -> None:
     counting = Changed(lambda request, ask: asked.append(request) or ask(request), MUTANTS["forget-log"].variant)
     assert reproduce(counting, run, symptom, max_requests=1).is_repeated
     assert len(asked) <= 2 * len(run.cluster.requests)
+
+
+def test_a_schedule_that_is_too_long_to_read_may_exceed_the_limit() -> None:
+    adapter = responding("heartbeat", {"error": "boom"})
+    events = (*(ClusterEvent(number, "timeout", "1") for number in range(1, 60)), ClusterEvent(60, "heartbeat", "1"))
+    run = replay(adapter, Schedule(ClusterSetup(), events))
+    found = reproduction_of(run, violation_symptom(run), "a test")
+    lengths = [shrunk_reproduction(adapter, found, 0, lambda: False, (), limit).length for limit in (0, 1_000)]
+    assert lengths == [60, 2]
+
+
+def test_the_suffixes_of_a_schedule_have_a_linear_total_length() -> None:
+    events = tuple(ClusterEvent(number, "timeout", "1") for number in range(1_000))
+    assert sum(len(suffix.events) for suffix in suffixes(Schedule(ClusterSetup(), events))) <= 5 * len(events)
 
 
 def test_shrinking_does_not_slip_to_another_panic() -> None:

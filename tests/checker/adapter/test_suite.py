@@ -261,3 +261,15 @@ def test_a_requested_method_that_cannot_run_is_an_open_condition() -> None:
     judgement = sampled(Changed(without_state_hash), 100, only=["random", "explorations"], servers=1)
     assert judgement.verdict == "inconclusive"
     assert judgement.inconclusive_reason.startswith("--only explorations tested nothing")
+
+
+def test_progress_is_shown_during_an_exploration(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.adapter.suite.collecting.REQUESTS_PER_PROGRESS", 1)
+    texts = []
+
+    def interrupt(progress: Any) -> None:
+        texts.append(progress.text)
+        raise KeyboardInterrupt
+
+    judge_adapter(ReferenceAdapter(), only=["explorations"], effort=0.001, progress=interrupt)
+    assert texts[0].endswith('now: exploration "one server"')

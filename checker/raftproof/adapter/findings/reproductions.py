@@ -25,6 +25,8 @@ from raftspec import properties
 
 MAX_DETAIL_CHARACTERS = 200
 
+MAX_READABLE_EVENTS = 40
+
 TURNING_POINT = Mark("This is where it goes wrong", "if the faults end before this step, the cluster does not stall")
 
 
@@ -128,11 +130,14 @@ def shrunk_reproduction(
     max_requests: int,
     must_stop: Callable[[], bool],
     known: Collection[FaultPattern] = (),
+    max_requests_if_long: int = 0,
 ) -> Reproduction:
     """Shrink the schedule of a reproduction, and repeat the result with all checks.
 
     A shorter schedule often shows a more frequent bug with the same symptom. So if no `known` pattern explains the
     original schedule, then none explains the result either.
+
+    While the schedule is too long to read, the limit is `max_requests_if_long`, if that is higher.
     """
     symptom = found.symptom
     if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
@@ -145,7 +150,9 @@ def shrunk_reproduction(
     avoided = [] if found.pattern.is_explained_by(known) else [other for other in known if other.symptom == symptom]
     # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
     for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
-        attempts = ShrinkAttempts(adapter, symptom, patience, max_requests, must_stop, avoided)
+        attempts = ShrinkAttempts(
+            adapter, symptom, patience, max_requests, must_stop, avoided, max_requests_if_long, len(start.events)
+        )
         with suppress(*END_OF_RUN):
             repeated = replay(adapter, shrunk(start, attempts))
             if schedule_showing(repeated, symptom):
@@ -164,10 +171,13 @@ class ShrinkAttempts:
     max_requests: int
     must_stop: Callable[[], bool]
     avoided: Collection[FaultPattern] = ()
+    max_requests_if_long: int = 0
+    shortest: int = 0
     requests: int = 0
 
     def __call__(self, schedule: Schedule) -> Schedule | None:
-        if self.requests >= self.max_requests or self.must_stop():
+        is_extended = self.shortest > MAX_READABLE_EVENTS and self.requests < self.max_requests_if_long
+        if (self.requests >= self.max_requests and not is_extended) or self.must_stop():
             raise LimitReachedError
         try:
             is_guard = self.symptom.deviation and self.symptom.rule not in DUTIES
@@ -181,7 +191,9 @@ class ShrinkAttempts:
             raise LimitReachedError
         if self.avoided and pattern_of(run, self.symptom).is_explained_by(self.avoided):
             return None
-        return schedule_showing(run, self.symptom)
+        if showing := schedule_showing(run, self.symptom):
+            self.shortest = min(self.shortest, len(showing.events))
+        return showing
 
 
 def find_turning_point(run: FinishedRun) -> int | None:

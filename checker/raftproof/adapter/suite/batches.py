@@ -11,7 +11,7 @@ from itertools import cycle, takewhile
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.search import LibraryExploration
-from raftproof.adapter.findings.reproductions import Reproduction, shrunk_reproduction
+from raftproof.adapter.findings.reproductions import shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
 from raftproof.adapter.recovery import find_blocked_set, live_sets, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
@@ -31,12 +31,16 @@ BEHAVIOURS = 50
 
 
 class BatchRunner:
-    """Executes a batch."""
+    """Executes a batch. It calls `while_busy` regularly, and `progress` during the search of an exploration."""
 
     def __init__(
-        self, adapter: Adapter, batch: SuiteBatch, progress: Callable[[SearchProgress], None] | None = None
+        self,
+        adapter: Adapter,
+        batch: SuiteBatch,
+        progress: Callable[[SearchProgress], None] | None = None,
+        while_busy: Callable[[], None] | None = None,
     ) -> None:
-        self._runs = RunCollector(adapter, batch)
+        self._runs = RunCollector(adapter, batch, while_busy)
         self.result = self._runs.result
         self._adapter = self._runs.adapter
         self._batch = batch
@@ -70,11 +74,18 @@ class BatchRunner:
             case ExplorationPart():
                 self._run_exploration(part)
             case ShrinkingPart():
-                self._shrink(part.found)
+                self._shrink(part)
 
-    def _shrink(self, found: Reproduction) -> None:
+    def _shrink(self, part: ShrinkingPart) -> None:
         batch = self._batch
-        shrunk = shrunk_reproduction(self._adapter, found, batch.requests, self._runs.is_late, batch.knowledge.patterns)
+        shrunk = shrunk_reproduction(
+            self._adapter,
+            part.found,
+            batch.requests,
+            self._runs.is_late,
+            batch.knowledge.patterns,
+            part.max_requests_if_long,
+        )
         self.result.shrunk = shrunk
         guard = shrunk.symptom.rule
         is_unsafe = any(cause.deviation.is_unsafe for cause in shrunk.causes if cause.deviation.guard == guard)

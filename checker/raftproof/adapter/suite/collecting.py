@@ -1,7 +1,7 @@
 """Count the runs of a batch, and keep the shortest run for each fault."""
 
 import time
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from typing import Any
 
 from raftproof.adapter.cluster import AdapterCluster
@@ -25,6 +25,8 @@ MAX_RECOVERIES_AFTER_DEVIATION = 3
 SECOND_LOOK_CHANCE = 0.05
 """The chance to confirm a standstill that looks known. A long run may have a known bug's ingredients by coincidence."""
 
+REQUESTS_PER_PROGRESS = 500
+
 MAX_SHRUNK_ALIKE = 2
 """The most runs with one signature that are shrunk."""
 
@@ -32,13 +34,16 @@ MAX_SHRUNK_ALIKE = 2
 class CountingAdapter:
     """Counts the requests to another adapter in a batch's result."""
 
-    def __init__(self, adapter: Adapter, result: BatchResult) -> None:
+    def __init__(self, adapter: Adapter, result: BatchResult, while_busy: Callable[[], None] | None) -> None:
+        self._while_busy = while_busy
         self.name = adapter.name
         self._result = result
         self._ask = adapter.ask
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         self._result.requests += request["do"] != "play"
+        if self._while_busy and self._result.requests % REQUESTS_PER_PROGRESS == 0:
+            self._while_busy()
         return self._ask(request)
 
 
@@ -51,17 +56,19 @@ class RunCollector:
         after_deviations: The recoveries that test whether the deviations so far can stop the cluster.
         unsafe_starts: The simplest schedule and its rank, for each unsafe guard and the members with which it was
             false.
+        harmful_guards: The guards that were false in a run with a safety violation.
     """
 
-    def __init__(self, adapter: Adapter, batch: SuiteBatch) -> None:
+    def __init__(self, adapter: Adapter, batch: SuiteBatch, while_busy: Callable[[], None] | None = None) -> None:
         self.batch = batch
         self.result = BatchResult(batch.part)
-        self.adapter = CountingAdapter(adapter, self.result)
+        self.adapter = CountingAdapter(adapter, self.result, while_busy)
         self.rng = Rng(batch.seed)
         self._known = batch.knowledge.patterns
         self.patience = 1 if any(known.symptom.kind == "standstill" for known in self._known) else FULL_PATIENCE
         self.after_deviations: list[Schedule] = []
-        self.unsafe_starts: dict[Hashable, tuple[tuple[int, int], Schedule]] = {}
+        self.unsafe_starts: dict[tuple[str, str, Hashable], tuple[tuple[int, int], Schedule]] = {}
+        self.harmful_guards: set[str] = set()
         self.has_violation = False
         self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
         """For each signature, the shortest run, and the length of its schedule."""
@@ -117,6 +124,8 @@ class RunCollector:
         self.result.is_silent |= ending.rule == TIMELY_RESPONSES
         schedule = run.schedule
         pattern = pattern_of(run, ending)
+        if ending.kind == "safety":
+            self.harmful_guards |= pattern.guards
         last = cluster.executed[-1].event if cluster.executed and not run.standstill else None
         shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
         # A run that all shrunk runs fail to explain needs a signature that none of them had.

@@ -24,7 +24,7 @@ SEARCH_SHARE = 0.6
 MIN_RECOVERY_REQUESTS = 600
 
 FIRST_SEARCH_REQUESTS = 2_500
-"""At least this many follow a new deviation, which may not occur again."""
+"""At least this many follow a new deviation, which may not occur again, unless it has already led to a violation."""
 
 MAX_SEARCH_STARTS = 6
 MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
@@ -47,8 +47,10 @@ def search_after_unsafe_deviations(runs: RunCollector) -> None:
     requests = max(SEARCH_SHARE * runs.batch.requests, is_new * FIRST_SEARCH_REQUESTS)
     budget = result.cost + (FIRST_SEARCH_REQUESTS if result.shrunk else requests)
     starts = [start for _, start in sorted(runs.unsafe_starts.values(), key=itemgetter(0))[:MAX_SEARCH_STARTS]]
+    usual_budget = min(budget, result.cost + SEARCH_SHARE * runs.batch.requests)
+    searched_guards = {guard for guard, _, _ in runs.unsafe_starts}
     for attempt, start in enumerate(cycle(starts)):
-        if not runs.may_go_on(budget):
+        if not runs.may_go_on(usual_budget if searched_guards <= runs.harmful_guards else budget):
             return
         is_first = attempt < len(starts)
         cluster = replay(runs.adapter, start, "properties").cluster

@@ -135,9 +135,10 @@ class ExplorationPart(NamedTuple):
 
 
 class ShrinkingPart(NamedTuple):
-    """The shrinking of a run that another part has found."""
+    """The shrinking of a run that another part has found. A schedule that is still long may exceed its budget."""
 
     found: Reproduction
+    max_requests_if_long: int = 0
 
     def __str__(self) -> str:
         return "shrinking"

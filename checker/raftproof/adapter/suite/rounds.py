@@ -70,7 +70,11 @@ MAX_HANGS = 3
 
 SHRINK_REQUESTS = 40_000
 MIN_SHRINK_REQUESTS = 10_000
-"""The limit for one schedule: by default, and with any effort."""
+"""The limit for one schedule: by default, and with any effort. The first schedule with a symptom keeps the default
+limit as long as it is too long to read."""
+
+EXPECTED_SHRINK_REQUESTS_PER_EVENT = 250
+"""A rough cost of shrinking a stall, each attempt of which needs a recovery."""
 
 MORE_SHRUNK = 6
 MAX_SHRUNK_REDISCOVERIES = 2
@@ -163,6 +167,7 @@ class AdapterSuite:
         self.early_end = ""
         self._adapter = adapter
         self._progress = progress
+        self._started = time.monotonic()
         self._announced: set[Hashable] = set()
         # A run that continues a corpus must not write the same tapes as the run before it.
         self._positions = count(plan.corpus.runs << 32)
@@ -302,7 +307,8 @@ class AdapterSuite:
         faults.sort(key=lambda fault: fault[1].length)
         if self.early_end:
             faults = [fault for fault in faults if fault[1].symptom.kind in VIOLATIONS][:1]
-        overspent = self._shrinking_cost / (SHRINKING_SHARE * REQUESTS * self.plan.effort)
+        share = SHRINKING_SHARE * REQUESTS * self.plan.effort
+        overspent = self._shrinking_cost / share
         more = 0
         chosen: list[FaultPattern] = []
 
@@ -315,19 +321,22 @@ class AdapterSuite:
         while faults:
             signature, found, is_explained = min(faults, key=rank)
             faults = [fault for fault in faults if fault[0] != signature]
-            if self._shrunk[found.symptom.broad]:
+            is_new = not self._shrunk[found.symptom.broad]
+            if not is_new:
                 more += 1
                 is_urgent = not is_explained and (found.symptom.kind == "safety" or overspent < MAX_OVERSPENDING)
                 if more > (MAX_SHRUNK_REDISCOVERIES if is_explained else MORE_SHRUNK) or (
                     overspent >= 1 and not is_urgent
                 ):
                     return
+            if found.symptom.kind == "standstill":  # a small effort has only one round, so count the cost in advance
+                overspent += min(MIN_SHRINK_REQUESTS, EXPECTED_SHRINK_REQUESTS_PER_EVENT * found.length) / share
             chosen.append(found.pattern)
             self._shrunk.update([signature, found.symptom.broad])
             for result in self.results:
                 if result.faults.get(signature) is found:
                     result.chosen.add(signature)
-            yield ShrinkingPart(found)
+            yield ShrinkingPart(found, SHRINK_REQUESTS if is_new else 0)
 
     def _next_explorations(self) -> list[tuple[SuitePart, int]]:
         done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
@@ -395,16 +404,33 @@ class AdapterSuite:
         is_parallel = len(batches) > 1 and (tasks.width > 1 or not tasks.shares_memory)
         if is_parallel and isinstance(adapter, AdapterProcess):
             run = partial(run_in_worker, adapter.name, adapter.timeout, adapter.recording)
-            for batch, result in tasks.completed(run, batches, tasks.width, in_new_process=False):
+            unfinished = {batch.seed: batch.part for batch in batches}
+
+            def show_oldest() -> None:
+                self._show_busy(next(iter(unfinished.values())))
+
+            for batch, result in tasks.completed(
+                run, batches, tasks.width, in_new_process=False, while_waiting=show_oldest
+            ):
+                del unfinished[batch.seed]
                 yield batch, result or BatchResult(batch.part, error="its worker process died")
             return
         for batch in batches:
-            runner = BatchRunner(adapter, batch, self._show_search if self.plan.single else None)
+            if self.plan.single:
+                runner = BatchRunner(adapter, batch, progress=self._show_search)
+            else:
+                runner = BatchRunner(adapter, batch, while_busy=partial(self._show_busy, batch.part))
             try:
                 runner.run()
             except KeyboardInterrupt:
                 self.early_end = "interrupted"
             yield batch, runner.result
+
+    def _show_busy(self, part: SuitePart) -> None:
+        """Show a sign of life, because one batch can take minutes with a slow library."""
+        share = min(1, self._spent / (REQUESTS * self.plan.effort))
+        seconds = time.monotonic() - self._started
+        self._progress(SuiteProgress(f"{share:.0%} of the budget after {seconds:.0f} s, now: {part}"))
 
     def _show_search(self, progress: SearchProgress) -> None:
         self._progress(SuiteProgress(f"{progress.states:,} states so far, {progress.frontier:,} to explore"))
