@@ -20,6 +20,7 @@ from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.bundle.projects import STYLES
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
+from tests.adapters.test_exceptions import build_programs
 from tests.checker.adapter.adapters import replayed
 from tests.support import toolchains
 
@@ -121,6 +122,17 @@ def test_a_follower_runs_its_other_timers_but_never_campaigns_at_a_heartbeat(clu
     for _ in range(20):
         cluster.ask("heartbeat", "2")
     assert (cluster.states["2"].term, cluster.applied["2"]) == (1, 1)
+
+
+def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> None:
+    """Two timers send the time during the heartbeat, and a third timer does so at once afterwards."""
+    with toolchains.building(), closing(AdapterProcess(build_programs(language))) as adapter:
+        adapter.ask({"do": "begin", "servers": ["1", "2"]})
+        steps = []
+        for do, delay_ms in (("propose", "100"), ("propose", "200"), ("heartbeat", None), ("propose", "0")):
+            steps += adapter.ask({"do": do, "server": "1", "value": delay_ms})["steps"]
+    first, second, afterwards = (message["what"] for step in steps for message in step["sends"])
+    assert first == second == afterwards
 
 
 def test_the_story_names_the_call_that_was_counted_as_a_vote(language: str, tmp_path: Path) -> None:

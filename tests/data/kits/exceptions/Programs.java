@@ -118,12 +118,14 @@ public final class Programs extends EventLoopServer {
     }
 
     void propose(String program) throws Exception {
-        PROGRAMS.get(program).run(Executors.newSingleThreadExecutor(), Executors.newSingleThreadScheduledExecutor());
+        var timers = Executors.newSingleThreadScheduledExecutor();
+        if (PROGRAMS.containsKey(program)) PROGRAMS.get(program).run(Executors.newSingleThreadExecutor(), timers);
+        else timers.schedule(() -> send("2", String.valueOf(System.nanoTime())), Long.parseLong(program), MILLISECONDS);
     }
 
     void start() {}
     void onException(RuntimeException failure) { refuse(nameOfCause(failure)); }
-    Json state() { return Json.state(0, null, "follower", 0, 0); }
+    Json state() { return Json.state(0, null, "leader", 0, 0); }
     Json entry(long index, long prevTerm) { return null; }
-    Json describe(Object message) { return null; }
+    Json describe(Object message) { return Json.message("Other", 0, "what", message); }
 }

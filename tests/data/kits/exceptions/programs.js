@@ -62,11 +62,14 @@ function serveKit() {
 
   class Runner extends EventLoopServer {
     start() {}
-    propose(name) { PROGRAMS[name](() => this.call("2", null, PAUSE_MS)); }
+    propose(name) {
+      if (name in PROGRAMS) PROGRAMS[name](() => this.call("2", null, PAUSE_MS));
+      else setTimeout(() => this.host.send("2", String(Date.now())), Number(name));
+    }
     onException(error) { this.host.refuse(error.name); }
-    state() { return { term: 0, vote: null, role: "follower", commit: 0 }; }
+    state() { return { term: 0, vote: null, role: "leader", commit: 0 }; }
     log() { return []; }
-    describe() { return { type: "Other", term: 0 }; }
+    describe(what) { return { type: "Other", term: 0, what }; }
   }
 
   const timing = { heartbeat: 1000, minElection: 6000, maxElection: 12_000 };

@@ -2,6 +2,8 @@
 
 Without arguments, this file is an adapter that runs the program which a write names. With the argument "real", it runs
 all programs on asyncio, and prints the types of the logged exceptions.
+
+A write that is a number sets a timer instead, which sends the time after that many milliseconds.
 """
 
 # ruff: noqa: RUF006 - these programs forget their tasks on purpose
@@ -139,19 +141,25 @@ class Runner(EventLoopServer):
         pass
 
     def propose(self, value):
-        asyncio.create_task(PROGRAMS[value](lambda: self.call("2", None, PAUSE_S)))
+        if value.isdigit():
+            self.loop.call_later(int(value) / 1000, self.send_the_time)
+        else:
+            asyncio.create_task(PROGRAMS[value](lambda: self.call("2", None, PAUSE_S)))
+
+    def send_the_time(self):
+        self.host.send("2", str(self.loop.time()))
 
     def on_exception(self, error):
         self.host.refuse(type(error).__name__)
 
     def state(self):
-        return {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+        return {"term": 0, "vote": None, "role": "leader", "commit": 0, "last": 0}
 
     def log(self):
         return []
 
     def describe(self, message):
-        return {"type": "Other", "term": 0}
+        return {"type": "Other", "term": 0, "what": message}
 
 
 async def real_call():
