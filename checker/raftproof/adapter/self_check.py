@@ -11,6 +11,7 @@ from typing import Any, Literal, NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.descriptions import describe_event, describe_result
+from raftproof.adapter.findings.saved import story_in_words
 from raftproof.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -95,9 +96,12 @@ class QuestionScripts:
     adapter: Adapter
     setup: ClusterSetup
     has_spares: bool
+    latest: CheckedCluster | None = None
 
     def begin(self, setup: ClusterSetup | None = None) -> CheckedCluster:
-        return CheckedCluster(self.adapter, setup or self.setup, "properties")
+        self.latest = None  # if the next line fails, no earlier run is to blame
+        self.latest = CheckedCluster(self.adapter, setup or self.setup, "properties")
+        return self.latest
 
     def committed(self, setup: ClusterSetup | None = None) -> CheckedCluster:
         cluster = self.begin(setup)
@@ -471,6 +475,8 @@ class QuestionResult:
     answer: Literal["yes", "no", "not_asked", "not_applicable"]
     reason: str = ""
     advice: str = ""
+    schedule: tuple[str, ...] = ()
+    """If the answer is "no", the steps of the question's last run, in words."""
 
 
 def check_adapter(adapter: Adapter, setup: ClusterSetup, has_spares: bool) -> Iterator[QuestionResult]:
@@ -483,7 +489,7 @@ def check_adapter(adapter: Adapter, setup: ClusterSetup, has_spares: bool) -> It
         except NoResponseError:
             raise
         except FAILURES as error:
-            yield result("no", str(error), advice)
+            yield result("no", str(error), advice, story_in_words(scripts.latest) if scripts.latest else ())
         except InconclusiveError as error:
             yield result("not_asked", str(error))
         except NotApplicableError as error:

@@ -186,6 +186,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement, errors))),
         is_vacuous=is_vacuous,
         gaps=tuple(find_gaps(suite, judgement)),
+        minor_gaps=frozenset(counted_gaps(suite, judgement)),
     )
 
 
@@ -218,6 +219,11 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
         yield f"all clusters began with {counted(plan.servers, 'server')}"
     if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
         yield f"no run had {listed(untested, 'or')}"
+    yield from counted_gaps(suite, judgement)
+
+
+def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    """Yield the gaps that nearly every run has. The body of a report repeats them."""
     if judgement.unseen_inputs:
         yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if judgement.idle_duties:
@@ -225,7 +231,7 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
     if unfinished := {str(result.part) for result in suite.results if result.left_out}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
     complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}
-    if "explorations" in plan.methods and not complete:
+    if "explorations" in suite.plan.methods and not complete:
         yield "no exploration finished"
     elif len(complete) < len(suite.explorations):
         yield f"only {len(complete)} of {len(suite.explorations)} explorations finished"

@@ -41,12 +41,14 @@ class SuiteJudgement(Judgement, Generic[R]):
         skipped: The features and test methods that were not tested, each with the reason.
         statistics: How often servers were elected, restarted and so on.
         cluster_sizes: The numbers of servers with which the scripts and the random runs started.
+        minor_gaps: The gaps that the first line of a brief report need not name, because its body does.
     """
 
     findings: tuple[Finding[R], ...] = ()
     skipped: tuple[SkippedPart, ...] = ()
     statistics: Mapping[str, int] = field(default_factory=dict)
     cluster_sizes: frozenset[int] = frozenset()
+    minor_gaps: frozenset[str] = frozenset()
 
     @property
     def left_out(self) -> tuple[str, ...]:

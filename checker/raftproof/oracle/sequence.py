@@ -122,10 +122,14 @@ class ActionSequence:
         """
         changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
         action = changing[-1] if changing else RULE_OF[name]
-        by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
         known = "none" if known is None else known
         reported = "none" if reported is None else reported
-        return StepViolation(action, f"{by}, the {name} should be {known}, but it is {reported}", name)
+        if not self.taken:
+            return StepViolation(
+                action, f"nothing in this step lets the {name} change from {known} to {reported}", name
+            )
+        reason = f"after {', '.join(self.taken)}, the {name} should be {known}, but it is {reported}"
+        return StepViolation(action, reason, name)
 
     def require_sent(self, action: str, fact: Fact) -> None:
         """Check that an action of this step sends this message."""

@@ -143,6 +143,12 @@ def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
     assert first.endswith(f"{question.advice}.")
 
 
+def test_the_first_failed_question_shows_its_schedule() -> None:
+    [schedule] = (row.text for row in adapter_facts(checked(lying("forget-term"))) if row.label == "schedule")
+    assert "becomes leader" in schedule
+    assert "restarts: goes back to term" in schedule.splitlines()[-1]
+
+
 @pytest.mark.parametrize("fault", ["forget-vote", "forget-term", "lose-entry-on-restart"])
 def test_each_part_of_the_disk_is_checked(fault: str) -> None:
     assert answers_of(checked(lying(fault)))["durable"] == "no"

@@ -85,6 +85,8 @@ def test_an_accepted_suite_fits_the_screen(monkeypatch: pytest.MonkeyPatch) -> N
         assumptions=("messages may be lost",),
         sampled=tuple(SampledPart(f"part {number}", 100, 10, 1_000) for number in range(30)),
         cluster_sizes=frozenset({1, 3, 7}),
+        gaps=("no run had reads", "a count", "another count"),
+        minor_gaps=frozenset({"a count", "another count"}),
         unseen_inputs=(UnseenInput("sync", "not declared", ""),),
         code_coverage=CodeCoverage(not_measured="no data"),
         queue_steps=Counter({True: 5, False: 7}),
@@ -93,6 +95,7 @@ def test_an_accepted_suite_fits_the_screen(monkeypatch: pytest.MonkeyPatch) -> N
     text = report_text(adapter_report(judgement), is_brief=True)
     assert_fits_the_screen(text)
     words = " ".join(text.split())
+    assert "but no run had reads; this report lists further gaps" in words
     assert "Sampled: 3,000 runs with 1-7 servers" in words
     assert "7 steps that the proof does not cover" in words
     assert "Not covered: - script 0 - script 1 - script 2 - 28 other items, which --verbose lists" in words

@@ -119,7 +119,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a vote that is taken back": (
         follower(1, voted_for=1), HeartbeatTimeout(), follower(1), (),
-        "HandleRequestVote is violated: without any action, the vote should be s1, but it is none",
+        "HandleRequestVote is violated: nothing in this step lets the vote change from s1 to none",
     ),
     "a vote that is counted": (
         replace(candidate(), votes_granted=frozenset({0})), from_1(VOTE),
@@ -155,7 +155,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a term that goes back": (
         follower(2), HeartbeatTimeout(), follower(1), (),
-        "UpdateTerm is violated: without any action, the term should be 2, but it is 1",
+        "UpdateTerm is violated: nothing in this step lets the term change from 2 to 1",
     ),
     "a leader that steps down in its term": (
         leader(1, (NO_OP,), (1, 0, 0)), CheckQuorum(), follower(1, (NO_OP,), voted_for=0), (), None,
@@ -191,7 +191,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a follower's own entry": (
         follower(1), ClientRequest(b"w1"), follower(1, (W1,)), (),
-        "HandleAppendEntries is violated: without any action, the last index should be 0, but it is 1",
+        "HandleAppendEntries is violated: nothing in this step lets the last index change from 0 to 1",
     ),
     "a leader that overwrites": (
         leader(1, (NO_OP, W1), (2, 0, 0)), ClientRequest(b"w2"), leader(1, (NO_OP, W2), (2, 0, 0)), (),
@@ -255,7 +255,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a leader's commit index that goes back": (
         leader(1, (NO_OP,), (1, 1, 1), 1), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 1, 1)), (),
-        "AdvanceCommitIndex is violated: without any action, the commit index should be 1, but it is 0",
+        "AdvanceCommitIndex is violated: nothing in this step lets the commit index change from 1 to 0",
     ),
     # The follower
     "new entries": (
@@ -284,7 +284,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a candidate that takes entries": (
         candidate(), from_1(AppendEntries(1, 0, 0, (NO_OP,))), candidate(log=(NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: without any action, the last index should be 0, but it is 1",
+        "HandleAppendEntries is violated: nothing in this step lets the last index change from 0 to 1",
     ),
     "entries after an entry of another term": (
         follower(2, (NO_OP,)), from_1(AppendEntries(2, 1, 2, (OF_TERM_2,))), follower(2, (NO_OP, OF_TERM_2)),
@@ -294,7 +294,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries of an old leader": (
         follower(2), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(2, (NO_OP,)),
         (Send(1, AppendEntriesResponse(2, True, 1)),),
-        "HandleAppendEntries is violated: without any action, the last index should be 0, but it is 1",
+        "HandleAppendEntries is violated: nothing in this step lets the last index change from 0 to 1",
     ),
     "a heartbeat that truncates": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1)), follower(1, (NO_OP,)), (Send(1, ACK),),

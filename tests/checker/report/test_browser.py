@@ -15,13 +15,16 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli.main import main
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.page import save_report
 from raftproof.report.web.page import Page as ReportPage
 from raftproof.report.web.page import html
+from tests.checker.adapter.adapters import replayed
 from tests.checker.adapter.test_causes import two_leaders
+from tests.checker.adapter.test_recovery import IgnoresRejections, after, leave_one_behind
 from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry
 from tests.conftest import ROOT
 
@@ -352,3 +355,19 @@ def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp
     page.keyboard.press("ArrowLeft")
     expect(page.locator("#position-text")).to_have_text("After step 2 of 3")
     assert page.evaluate("document.documentElement.scrollWidth") <= width
+
+
+@pytest.mark.thorough
+def test_the_page_of_a_stall_shows_lost_messages_and_servers_that_stay_down(page: Page, tmp_path: Path) -> None:
+    adapter = ReferenceAdapter(IgnoresRejections)
+    report = adapter_report(replayed(adapter, after(leave_one_behind, adapter, down="2").schedule))
+    save_report(report, tmp_path)
+    start = report.findings[0].main.narration.recovery_start
+    page.goto(f"{(tmp_path / 'report.html').as_uri()}#1/{start}")
+    expect(page.locator("#messages")).to_contain_text("1 → 3")
+    expect(page.locator("#servers .down, #lost-messages")).to_have_count(0)
+    newest = page.locator("#messages li span").first.inner_text()
+    page.keyboard.press("ArrowRight")
+    expect(page.locator("#servers .down")).to_have_count(1)
+    expect(page.locator("#lost-messages")).to_contain_text(newest)
+    expect(page.locator("#messages li", has_text=newest)).to_have_count(0)

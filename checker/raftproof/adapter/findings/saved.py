@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.adapter.cluster import PAUSE_EVENTS
-from raftproof.adapter.descriptions import describe_input, describe_step
-from raftproof.adapter.findings.story import StoryStep, steps_until
+from raftproof.adapter.cluster import PAUSE_EVENTS, AdapterCluster
+from raftproof.adapter.descriptions import describe_input, describe_result, describe_step
+from raftproof.adapter.findings.story import StoryStep, steps_until, story_of
 from raftproof.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, Schedule
 from raftproof.errors import FormatError
@@ -26,6 +26,10 @@ FORMAT = FileKind.ADAPTER_SCHEDULE.format
 
 SILENT_EVENTS = ("crash", *PAUSE_EVENTS)
 """No adapter reports a step for these events."""
+
+FAILURE_RULES = (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
+
+STEPS_AT_EACH_END = 12
 
 NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",), "unreachable": ("member",)}
 
@@ -119,7 +123,7 @@ def saved_schedule(
     cluster, standstill = run
     setup = cluster.setup
     requests = [*cluster.request_counts, len(cluster.requests)][end]
-    has_failed = violation.rule in (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
+    has_failed = violation.rule in FAILURE_RULES
     steps = [
         saved_step(step, marks.get(step.number, ()), has_failed and step is story[-1]) for step in story if step.number
     ]
@@ -173,6 +177,20 @@ def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> Save
         crashes=event.do == "crash" or crashes_within,
         marks=tuple(marks),
     )
+
+
+def story_in_words(cluster: AdapterCluster) -> tuple[str, ...]:
+    """Return a numbered line for each step of a run that is no finding, or only for its first and last steps."""
+    has_failed = cluster.violation is not None and cluster.violation.rule in FAILURE_RULES
+    story = [step for step in story_of(cluster, len(cluster.executed)) if step.number]
+    lines = []
+    for step in story:
+        saved = saved_step(step, (), has_failed and step is story[-1])
+        result = describe_result(step.reported, step.before) if step.reported else ""
+        lines.append(f"{step.number}. server {step.server} {saved.input}{saved.remark}{result and f': {result}'}")
+    if (omitted := len(lines) - 2 * STEPS_AT_EACH_END) > 1:
+        lines[STEPS_AT_EACH_END:-STEPS_AT_EACH_END] = [f"... {omitted:,} steps"]
+    return tuple(lines)
 
 
 def crash_point(effects: int) -> str:

@@ -210,10 +210,13 @@ def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
     """Yield the questions of the self-check that the adapter has not passed, with their advice."""
     has_violations = any(finding.kind in VIOLATIONS for finding in judgement.findings)
     condition = "A finding may explain this" if has_violations else "The library may be at fault"
+    first_failure = next((each for each in judgement.questions if each.answer == "no"), None)
     skipped: dict[str, list[str]] = {}
     for each in judgement.questions:
         if each.answer == "no":
             yield ReportRow("failed", f"{each.question} {each.reason}\n{condition}. If not, {each.advice}.")
+            if each.schedule and each is first_failure:  # later failures often have the same cause
+                yield ReportRow("schedule", "\n".join(["of the last run for this question:", *each.schedule]))
         elif each.answer == "not_asked":
             skipped.setdefault(each.reason, []).append(each.question)
     for reason, (first, *others) in skipped.items():

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from raftproof.findings.judgement import REST_OF_THE_SUITE
@@ -34,6 +35,9 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     """
     judgement = report.judgement
     columns = text_columns()
+    if is_brief and len(minor := judgement.minor_gaps.intersection(judgement.gaps)) > 1:
+        major = [gap for gap in judgement.gaps if gap not in minor]
+        judgement = replace(judgement, gaps=(*major, f"this report lists {'further ' if major else ''}gaps"))
     blocks = [verdict_lines(judgement)]
     blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
     blocks.append(list(list_lines(report)) if len(report.findings) > 1 else [])

@@ -139,5 +139,6 @@ def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
     narration.title = f"The cluster stalls: {saved.rule} is violated"
     narration.violated = saved.rule
     narration.stay_down = list(saved.down or ())
+    narration.recovery_start = recovery_start - narration.skipped
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
     narration.explanation = f"{ending}: {saved.reason}."

@@ -9,7 +9,7 @@ The sentences for inputs of the model, such as a crash, a read or a leadership t
 
 from raftproof.oracle import steps as trace
 from raftproof.report.narration.records import NarratedStep, ShownState
-from raftproof.wording import server_phrase
+from raftproof.wording import listed, server_phrase
 
 
 def entries_text(first: int, last: int) -> str:
@@ -31,6 +31,8 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
             return f"a heartbeat with commit index {message.commit}"
         case trace.AppendEntries():
             return entries_text(message.prev_index + 1, message.prev_index + len(message.entries))
+        case trace.AppendEntriesResponse(success=True, index=0):
+            return "an acknowledgement"
         case trace.AppendEntriesResponse(success=True):
             return f"an acknowledgement of entry {message.index}"
         case trace.AppendEntriesResponse() | trace.RequestVoteResponse() | trace.PreVoteResponse():
@@ -41,7 +43,11 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
             return f"a snapshot up to entry {message.index}"
         case trace.TimeoutNow():
             return "a request to take over leadership"
-        case trace.Other() if message.what:
+        case trace.Other() if " " in message.what:
+            return f'the message "{message.what}"'
+        case trace.Other() if not message.what:
+            return "a message"
+        case trace.Other():
             return f"{'an' if message.what[0] in 'AEIO' else 'a'} {message.what} message"
     return f"a {type(message).__name__} message"
 
@@ -65,6 +71,8 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
         told.text = received_text(before, after, step.message, step.sends)
     else:
         told.text = unprompted_text(step, applies_later) or told.text
+        if told.text == trace.EVENTS["other"] and step.sends:
+            told.text = sent_text(step.sends)
     if after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
         if has_led and step.message and trace.acknowledged_index(step.message) is not None:
@@ -85,7 +93,7 @@ def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> 
     if is_of_loop and step.state.role == "follower" and step.state.term != before.term:
         text += f", and enters term {step.state.term}"
     if (step.message or is_of_loop) and before.role != "follower" and step.state.role == "follower":
-        text += " and steps down"
+        text += " and stops asking for pre-votes" if before.role == "pre-candidate" else " and steps down"
     if step.failed_call and is_elected:
         return f"{text} when {failed_call_text(step)}"
     return f"{text} (timer: {step.timer})" if step.timer and (step.event == "timeout" or not step.failed_call) else text
@@ -106,6 +114,13 @@ def unprompted_text(step: trace.TraceStep, applies_later: bool) -> str:
     if applies_later and is_timer and step.applied and step.applied.entries:
         return applied_text(step.applied)
     return ""
+
+
+def sent_text(sends: tuple[trace.Message, ...]) -> str:
+    addressees: dict[str, set[str]] = {}
+    for message in sends:
+        addressees.setdefault(message_text(message), set()).add(server_phrase(message.to))
+    return "sends " + ", and ".join(f"{text} to {listed(sorted(names))}" for text, names in addressees.items())
 
 
 def applied_text(applied: trace.LogChange) -> str:
@@ -144,11 +159,20 @@ def received_text(
             reason = f": it lacks {previous}" if lacks(before, message.prev_index, message.prev_term) else ""
             return f"refuses {received}{reason}"
     if (before.log, before.offset) != (after.log, after.offset):
-        return f"stores {received}{deletion_text(before, after)}"
+        return log_change_text(before, after, message, received)
     if after.term > before.term:
         verb = "starts an election for" if after.role == "candidate" else "enters"
         return f"gets {received}, and {verb} term {after.term}"
     return f"gets {received}"
+
+
+def log_change_text(before: ShownState, after: ShownState, message: trace.Message, received: str) -> str:
+    """Only entries and snapshots can be stored, but other messages may change a log, too."""
+    deletion = deletion_text(before, after)
+    if isinstance(message, trace.InstallSnapshot) or (isinstance(message, trace.AppendEntries) and message.entries):
+        return f"stores {received}{deletion}"
+    addition = f", and appends {entries_text(before.last + 1, after.last)}" if after.last > before.last else ""
+    return f"gets {received}{deletion}{addition}"
 
 
 def lacks(state: ShownState, index: int, term: int) -> bool:

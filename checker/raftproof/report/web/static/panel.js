@@ -4,7 +4,7 @@ import { byId, el, fill } from "./elements.js";
 export const PLAY_PAUSE_MS = 600;
 const MAX_ENTRIES = 10; // of longer logs, the part around the acting server's last entry is shown
 const TERM_COLOURS = 5; // as in ../../drawing.py
-const unfolded = new Set(["messages"]);
+const unfolded = new Set(["messages", "lost-messages"]);
 
 /** @param {number} term */
 const colour = (term) => `var(--t${term > 0 ? ((term - 1) % TERM_COLOURS) + 1 : 0})`;
@@ -14,8 +14,14 @@ const colour = (term) => `var(--t${term > 0 ? ((term - 1) % TERM_COLOURS) + 1 : 
 function statesAfter(page, steps) {
   const states = [...page.start];
   for (const step of steps) states[step.lane] = step.state;
-  return states;
+  const down = isRecovering(page, steps) ? page.stay_down : [];
+  return states.map((state, lane) => (down.includes(page.lanes[lane]) ? { ...state, role: "down" } : state));
 }
+
+/** Return whether the recovery of a stalled cluster has begun after some steps. It may have no steps of its own.
+ * @param {Page} page @param {NarratedStep[]} steps */
+const isRecovering = (page, steps) =>
+  page.recovery_start !== null && (steps.length > page.recovery_start || steps.length === page.steps.length);
 
 /** @param {NarratedStep} step */
 const detailOf = ({ input, changes = [], effects = [] }) => [input, ...changes, ...effects].filter(Boolean).join("; ");
@@ -154,17 +160,29 @@ function propertyList(page, steps) {
       step ? `✗ ${name}, in step ${page.skipped + step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}`)));
 }
 
-/** The messages that have not arrived yet, newest first. A broadcast is one line.
- * Different messages can have the same text, so each line names the step that sent it.
+/** The messages that have not arrived: those in flight, and those that a recovery has lost.
  * @param {Page} page @param {NarratedStep[]} steps */
 function messageList(page, steps) {
   const arrived = new Set(steps.map((step) => step.message));
   const waiting = page.in_flight?.map((number) => page.messages[number])
     ?? page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));
+  /** @param {ShownMessage} message */
+  const isLost = ({ sent, to }) =>
+    isRecovering(page, steps) && (sent <= (page.recovery_start ?? 0) || page.stay_down.includes(page.lanes[to]));
+  return [
+    messageGroup(page, "messages", "in flight", waiting.filter((message) => !isLost(message))),
+    messageGroup(page, "lost-messages", "lost", waiting.filter(isLost)),
+  ];
+}
+
+/** A list of messages, newest first. A broadcast is one line.
+ * Different messages can have the same text, so each line names the step that sent it.
+ * @param {Page} page @param {string} id @param {string} fate @param {ShownMessage[]} messages */
+function messageGroup(page, id, fate, messages) {
   /** @param {number} sent */
   const when = (sent) => (sent ? `in step ${page.skipped + sent}` : page.skipped ? "earlier" : "at the start");
-  const lines = [...Map.groupBy(waiting, ({ sent, source, text }) => `${sent} ${source} ${text}`).values()].reverse();
-  return foldable("messages", `${waiting.length} ${waiting.length === 1 ? "message" : "messages"} in flight`,
+  const lines = [...Map.groupBy(messages, ({ sent, source, text }) => `${sent} ${source} ${text}`).values()].reverse();
+  return foldable(id, `${messages.length} ${messages.length === 1 ? "message" : "messages"} ${fate}`,
     lines.map((group) => el("li", {},
       el("b", {}, `${page.lanes[group[0].source]} → ${group.map(({ to }) => page.lanes[to]).join(", ")}`),
       el("span", {}, `${group[0].text}, sent ${when(group[0].sent)}`))));

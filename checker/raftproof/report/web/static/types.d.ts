@@ -53,6 +53,8 @@ interface Page {
   skipped: number;
   properties: Record<string, string>;
   violated: string;
+  stay_down: string[];
+  recovery_start: number | null;
   drawing: string;
   legend: [meaning: string, markup: string][];
   // On a live page

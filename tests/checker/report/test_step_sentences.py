@@ -1,0 +1,45 @@
+"""The sentence for a step is also true of designs that differ from the paper."""
+
+from typing import Any
+
+import pytest
+
+from raftproof.oracle import steps as trace
+from raftproof.report.narration.records import NarratedStep, ShownEntry, ShownState
+from raftproof.report.narration.sentences import add_sentence
+
+LINK: dict[str, Any] = {"sender": "2", "to": "1", "term": 1}
+FOLLOWER = ShownState("follower", 1)
+
+
+def sentence_of(before: ShownState, event: Any, **fields: Any) -> str:
+    """Describe a step after which server 1 is a follower with an empty log."""
+    state = trace.TraceState(term=1, vote=None, role="follower", commit=0, last=0)
+    told = NarratedStep(0, "input", trace.EVENTS["other"], "", FOLLOWER)
+    add_sentence(told, before, trace.TraceStep(server="1", event=event, state=state, **fields))
+    return told.text
+
+
+@pytest.mark.parametrize(
+    ("before", "message", "sentence"),
+    [
+        (FOLLOWER, trace.AppendEntriesResponse(True, **LINK), "gets an acknowledgement from server 2"),
+        (
+            ShownState("follower", 1, log=(ShownEntry(1, "a"),)),
+            trace.Other("Fetch diverges", **LINK),
+            'gets the message "Fetch diverges" from server 2, deleting its own entry 1',
+        ),
+        (
+            ShownState("pre-candidate", 1),
+            trace.PreVoteResponse(False, **LINK),
+            "gets a refusal from server 2 and stops asking for pre-votes",
+        ),
+    ],
+)
+def test_a_received_message(before: ShownState, message: trace.Message, sentence: str) -> None:
+    assert sentence_of(before, "receive", message=message) == sentence
+
+
+def test_a_step_without_an_input_says_what_it_sends() -> None:
+    sends = tuple(trace.Other("Hello", sender="1", to=to, term=1) for to in "23")
+    assert sentence_of(FOLLOWER, "other", sends=sends) == "sends a Hello message to server 2 and server 3"
