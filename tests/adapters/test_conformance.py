@@ -37,7 +37,10 @@ OUTSIDE_THE_SERVERS = {"play", "lease_free_reads", "pause", "resume"}
 OF_EVENT_LOOPS = {"unreachable"}
 """test_event_loops.py tests this request in the kits that have an event loop."""
 
-COVERED = OUTSIDE_THE_SERVERS | OF_EVENT_LOOPS
+OF_TICK_ONLY_SERVERS = {"own_timers"}
+"""test_own_timers.py tests this capability."""
+
+COVERED = OUTSIDE_THE_SERVERS | OF_EVENT_LOOPS | OF_TICK_ONLY_SERVERS
 
 Function = TypeVar("Function")
 
@@ -124,7 +127,7 @@ def test_a_kit_declares_everything(probe: Probe, language: str) -> None:
     response = probe.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("probe", f"{language} {__version__}")
     lacking = set() if language in ("go", "rust") else {"play"}
-    assert set(response.can) == set(get_args(Capability)) - lacking - OF_EVENT_LOOPS
+    assert set(response.can) == set(get_args(Capability)) - lacking - OF_EVENT_LOOPS - OF_TICK_ONLY_SERVERS
     assert response.options == {"limit": (2**40, 1), "offset": (7, 0, -1)}
     assert response.clock == DeclaredClock(1, 5, 9, 0.25)
     header = response.header
