@@ -51,7 +51,7 @@ abstract class EventLoopServer extends Server {
         long maxElection = timing.maxElection().toNanos();
         if (heartbeat > 0 && heartbeat <= (TICKS_PER_ELECTION - 1) * tick && maxElection <= MAX_ELECTION_TICKS * tick) {
             var clock = new Cluster.Clock(ticksOf(heartbeat), TICKS_PER_ELECTION, ticksOf(maxElection), 0);
-            library = library.withCapability("tick").withClock(clock);
+            library = library.withCapability("tick").withCapability("own_timers").withClock(clock);
         }
         var cluster = new Cluster(MeasuredCluster.makesCalls(library) ? library.withCapability("unreachable") : library);
         if (library.clock() == null) cluster.lacking.put("tick", UNKNOWN_TIMING);

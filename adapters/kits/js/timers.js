@@ -50,7 +50,7 @@ class LoopMember extends Member {
   }
 
   get capabilities() {
-    return [...(this.clock ? ["tick"] : []), ...(this.server.respond ? ["unreachable"] : [])];
+    return [...(this.clock ? ["tick", "own_timers"] : []), ...(this.server.respond ? ["unreachable"] : [])];
   }
 
   get lacking() {

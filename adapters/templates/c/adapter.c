@@ -200,11 +200,20 @@ static void dump(KitHost *host) {
     }
 }
 
-// LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
-// With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+// LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+// Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
 static void promises(KitHost *host) {
     (void)host; // a promise may depend on the settings of the run
-    kit_promise("append-or-refuse-writes");
+    static const char *const duties[] = {
+        "campaign-at-timeout",
+        "adopt-a-newer-term",
+        "acknowledge-all-entries",
+        "back-off",
+        "commit-in-time",
+        "append-writes",
+        "append-or-refuse-writes",
+    };
+    for (size_t i = 0; i < sizeof duties / sizeof *duties; i++) kit_promise(duties[i]);
 }
 
 // LIBRARY: delete the capabilities and the optional functions that it lacks.

@@ -26,9 +26,19 @@ func main() {
 	})
 }
 
-// LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
-// With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
-func (s *server) Promises() []string { return []string{"append-or-refuse-writes"} }
+// LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+// Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
+func (s *server) Promises() []string {
+	return []string{
+		"campaign-at-timeout",
+		"adopt-a-newer-term",
+		"acknowledge-all-entries",
+		"back-off",
+		"commit-in-time",
+		"append-writes",
+		"append-or-refuse-writes",
+	}
+}
 
 // LIBRARY: its storage. Copy the data: the disk must not share memory with the server.
 func (s *server) Save(state Durable) {

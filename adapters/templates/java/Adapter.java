@@ -23,10 +23,17 @@ public final class Adapter extends Server implements Raft.Io {
         super(cluster, name);
     }
 
-    // LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
-    // With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+    // LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+    // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
     List<String> promises() {
-        return List.of("append-or-refuse-writes");
+        return List.of(
+                "campaign-at-timeout",
+                "adopt-a-newer-term",
+                "acknowledge-all-entries",
+                "back-off",
+                "commit-in-time",
+                "append-writes",
+                "append-or-refuse-writes");
     }
 
     // LIBRARY: its storage. Copy the data: the disk must not share memory with the server.

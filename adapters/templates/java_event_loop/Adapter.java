@@ -24,6 +24,19 @@ public final class Adapter extends EventLoopServer implements Raft.Io {
         super(cluster, name);
     }
 
+    // LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+    // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
+    List<String> promises() {
+        return List.of(
+                "campaign-at-timeout",
+                "adopt-a-newer-term",
+                "acknowledge-all-entries",
+                "back-off",
+                "commit-in-time",
+                "append-writes",
+                "time-out");
+    }
+
     // LIBRARY: its storage. The disk must not share mutable data with the server.
     public void save(Raft.Durable state) {
         if (mayWrite()) disk = state;

@@ -75,9 +75,17 @@ serve({
   newServer: (host) => new Adapter(host),
   // LIBRARY: if it has no disk, remove "crash_after", and add: unsupported: { crash: "the library has no disk" }
   can: ["run", "crash_after", "batch"],
-  // LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
-  // With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
-  promises: () => ["append-or-refuse-writes"],
+  // LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+  // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
+  promises: () => [
+    "campaign-at-timeout",
+    "adopt-a-newer-term",
+    "acknowledge-all-entries",
+    "back-off",
+    "commit-in-time",
+    "append-writes",
+    "append-or-refuse-writes",
+  ],
   // LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
   options: { max_entries: [64, 1, 2] },
   // LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.randomTimeout".

@@ -68,4 +68,15 @@ serve({
   newServer: (host) => new Adapter(host),
   // LIBRARY: if it has no disk, remove "crash_after", and add: unsupported: { crash: "the library has no disk" }
   can: ["crash_after", "batch"],
+  // LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+  // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
+  promises: () => [
+    "campaign-at-timeout",
+    "adopt-a-newer-term",
+    "acknowledge-all-entries",
+    "back-off",
+    "commit-in-time",
+    "append-writes",
+    "time-out",
+  ],
 });

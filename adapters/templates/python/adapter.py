@@ -25,10 +25,18 @@ class Adapter(Server):
         super().__init__(host)
         self.disk = Durable()
 
-    # LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
-    # With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+    # LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+    # Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
     def promises(self) -> list[str]:
-        return ["append-or-refuse-writes"]
+        return [
+            "campaign-at-timeout",
+            "adopt-a-newer-term",
+            "acknowledge-all-entries",
+            "back-off",
+            "commit-in-time",
+            "append-writes",
+            "append-or-refuse-writes",
+        ]
 
     # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
     def save(self, durable: Durable) -> None:

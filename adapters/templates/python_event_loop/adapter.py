@@ -25,6 +25,19 @@ class Adapter(EventLoopServer):
         super().__init__(host)
         self.disk = {"term": 0, "vote": None, "log": []}
 
+    # LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+    # Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
+    def promises(self) -> list[str]:
+        return [
+            "campaign-at-timeout",
+            "adopt-a-newer-term",
+            "acknowledge-all-entries",
+            "back-off",
+            "commit-in-time",
+            "append-writes",
+            "time-out",
+        ]
+
     # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
     def save(self, durable: Message) -> None:
         if self.host.may_write():

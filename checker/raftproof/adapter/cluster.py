@@ -94,6 +94,11 @@ class Executed(NamedTuple):
     deviations: list[Deviation]
 
     @property
+    def is_idle(self) -> bool:
+        """Whether the event only lets time pass, without any visible effect."""
+        return self.event.do in ("tick", "heartbeat") and not self.steps
+
+    @property
     def fired_timer(self) -> TimerKind | None:
         """The timer that expired during this event if the event is a tick, and otherwise None."""
         timers = (infer_timer(step, self.before) for step in self.steps if self.event.do == "tick")
@@ -131,8 +136,8 @@ class AdapterCluster:
         request_counts: For each executed event, the number of requests before it.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
         made_of_ticks: The requests for timers that the adapter has refused, and that ticks replace.
-        promises: The optional duties that the adapter has promised for this run.
-        duties: Checks and counts what the servers must do. A neglected duty also counts as a deviation of its event.
+        promises: The duties that are promised for this run, by the adapter or by the setup.
+        duties: Checks and counts what the servers must do. A broken promise also counts as a deviation of its event.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
         traceback: If the last response was a failure, its traceback.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
@@ -194,12 +199,11 @@ class AdapterCluster:
         self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
-        self.promises = frozenset(response.promises)
+        self.promises = frozenset((*response.promises, *setup.promises))
         if unknown := sorted(self.promises - DUTIES.keys()):
             advice = "`raftproof docs reference/duties` lists them"
             raise AdapterError(f"{adapter.name} promises {unknown[0]!r}: expected the name of a duty; {advice}")
-        can = {*response.can, "change"}  # adapters need not declare membership changes
-        self.duties = DutyMonitor(RunHistory(setup.options, can, response.clock), self.promises)
+        self.duties = DutyMonitor(RunHistory(setup.options, self.can, self.clock, self.has_ticks), self.promises)
         self.duties.begin({server: self._view_of(server) for server in self.servers}, self.start.steps)
 
     # Observations
@@ -211,7 +215,7 @@ class AdapterCluster:
 
     @property
     def deviations(self) -> dict[str, Deviation]:
-        """The first deviation from each guard and each duty."""
+        """The first deviation from each guard and each promised duty."""
         found = (each for neglect in self.duties.neglects for each in self.executed[neglect.position].deviations)
         return {deviation.guard: deviation for deviation in reversed(list(found))} | self.validator.deviations
 
@@ -404,7 +408,8 @@ class AdapterCluster:
             known = len(self.duties.neglects)
             view = self._view_after(executed)
             self.duties.observe(len(self.executed) - 1, executed.event, executed.message, executed.steps, view)
-            executed.deviations.extend(map(self.deviation_of, self.duties.neglects[known:]))
+            neglects = self.duties.neglects[known:]
+            executed.deviations.extend(self.deviation_of(neglect) for neglect in neglects if neglect.is_promised)
 
     def _view_after(self, executed: Executed) -> ReportedServer:
         """Return the view of the event's server after the event. The old view is reused if nothing has changed."""

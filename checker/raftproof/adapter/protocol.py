@@ -108,6 +108,8 @@ class ClusterSetup(NamedTuple):
     seed: int = 1
     network: Network | None = None
     """The faults that messages may have. By default, those that the adapter names."""
+    promises: tuple[str, ...] = ()
+    """The duties that count as promised, in addition to those that the adapter promises."""
 
     @property
     def servers(self) -> tuple[str, ...]:
@@ -239,7 +241,7 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     cannot: Mapping[Capability, str] = {}
     """The reason for each capability that the user may expect, but that the kit could not provide."""
     promises: tuple[str, ...] = ()
-    """The names of the optional duties that the library fulfils with the options of this run."""
+    """The names of the duties that the library fulfils with the options of this run."""
     options: DeclaredOptions = {}
     clock: DeclaredClock | None = None
     kit: str | None = None

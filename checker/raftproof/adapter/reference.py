@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 from raftimpl import trace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
+from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.reference_timers import CLOCK, ReferenceTimers
 from raftproof.errors import RaftproofError
 from raftproof.kit import Cluster, Host, Json, Server, serve
@@ -21,27 +22,15 @@ from raftproof.raft.rules import variant_name, variant_named, variant_text
 BATCH = 2
 """Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
 
-PROMISES = (
-    "vote-as-a-learner",
-    "vote-for-an-unknown-server",
-    "answer-an-old-leader",
-    "answer-an-old-candidate",
-    "wait-after-a-vote",
-    "step-down-when-removed",
-    "follow-an-unknown-leader",
-    "announce-the-election",
-    "begin-with-a-no-op",
-    "send-entries-at-once",
-    "send-commits-at-once",
-    "send-committed-changes-at-once",
-    "pipeline-writes",
-    "append-or-refuse-writes",
-    "forward-writes",
-    "forward-reads",
-    "serve-early-reads",
-    "serve-late-reads",
+NOT_PROMISED = (
+    "apply-changes-before-campaigning",
+    "forward-transfers",
+    "finish-a-transfer",
+    "hold-writes-during-a-transfer",
 )
-"""The optional duties of the core. It leaves transfers to a driver, and uses a configuration before it is applied."""
+"""The core uses a configuration before it is applied, and leaves most of a transfer to a driver."""
+
+PROMISES = tuple(name for name in DUTIES if name not in NOT_PROMISED)
 
 # The kit looks at the whole log after each step.
 entry_record = lru_cache(10_000)(trace.entry_record)

@@ -40,7 +40,12 @@ class FinishedRun(NamedTuple):
 
 
 def replay(
-    adapter: Adapter, schedule: Schedule, checks: Checks = "specification", patience: int = FULL_PATIENCE
+    adapter: Adapter,
+    schedule: Schedule,
+    checks: Checks = "specification",
+    patience: int = FULL_PATIENCE,
+    *,
+    tests_leader: bool = True,
 ) -> FinishedRun:
     """Replay `schedule` on a new cluster, up to the first violation. Raises the same errors as `AdapterCluster()`."""
     cluster = AdapterCluster(adapter, schedule.setup, checks)
@@ -49,7 +54,7 @@ def replay(
         for _ in replayed_events(cluster, schedule.events):
             pass
         if schedule.down is not None:
-            standstill = recover(cluster, schedule.down, patience)
+            standstill = recover(cluster, schedule.down, patience, tests_leader=tests_leader)
     return FinishedRun(cluster, standstill)
 
 

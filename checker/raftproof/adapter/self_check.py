@@ -32,6 +32,7 @@ from raftproof.oracle.steps import AppendEntries, Message, PreVote, RequestVote,
 from raftproof.wording import counted
 
 ELECTION_ROUNDS = 5
+HEARTBEAT_ROUNDS = 3
 
 
 class WrongAnswerError(Exception):
@@ -97,6 +98,7 @@ class QuestionScripts:
     setup: ClusterSetup
     has_spares: bool
     latest: CheckedCluster | None = None
+    can_commit: bool = True
 
     def begin(self, setup: ClusterSetup | None = None) -> CheckedCluster:
         self.latest = None  # if the next line fails, no earlier run is to blame
@@ -110,10 +112,13 @@ class QuestionScripts:
         return cluster
 
     def working(self) -> WorkingCluster:
+        lack = "this question needs a cluster that commits an entry"
+        expect(self.can_commit, lack, InconclusiveError)  # a stall takes long, so it is not repeated for each question
         try:
             cluster = self.committed()
         except FAILURES as error:
-            raise InconclusiveError("this question needs a cluster that commits an entry") from error
+            self.can_commit = False
+            raise InconclusiveError(lack) from error
         leader = cluster.running_leaders()[0]
         return WorkingCluster(cluster, leader, [server for server in cluster.servers if server != leader])
 
@@ -146,10 +151,17 @@ class QuestionScripts:
 
     def heartbeat(self) -> None:
         cluster, leader, followers = self.working()
-        receivers = {message.to for step in cluster.steps_of("heartbeat", leader) for message in step.sends}
+        complete(deliver_until_quiet(cluster, cluster.servers))
+        first = len(cluster.messages.sent)
+        complete(pass_intervals(cluster, leader))
+        receivers = {message.to for message in cluster.messages.sent[first:] if message.sender == leader}
         expect(receivers >= set(followers), "the leader does not send to each follower")
 
     def one_timer(self) -> None:
+        fresh = self.begin()
+        has_campaigned = vote_requests(fresh.steps_of("heartbeat", fresh.servers[0]))
+        expect(not fresh.made_of_ticks, "the library owns its timers", NotApplicableError)
+        expect(not has_campaigned, "a heartbeat timeout starts an election")
         cluster, leader, (follower, _) = self.working()
         term = cluster.states[leader].term
         cluster.steps_of("heartbeat", leader)
@@ -283,9 +295,8 @@ class QuestionScripts:
         complete(deliver_until_quiet(cluster, cluster.servers))
         cluster.lagging.update(cluster.servers)
         before = dict(cluster.applied)
-        for do in ("propose", "heartbeat"):
-            cluster.steps_of(do, leader)
-            complete(deliver_until_quiet(cluster, cluster.servers))
+        cluster.steps_of("propose", leader)
+        complete(pass_intervals(cluster, leader))
         for server, applied in cluster.applied.items():
             expect(applied == before[server], f"{server} applies entry {applied} without an apply request")
         expect(cluster.has_unapplied_entries(leader), "the commit index does not advance until apply")
@@ -309,14 +320,18 @@ def measure_timers(cluster: CheckedCluster) -> list[tuple[str, str | None]]:
     def tick_all() -> list[TraceStep]:
         return [step for server in list(cluster.clocks.order) for step in cluster.steps_of("tick", server)]
 
-    beats = (any(step.event == "heartbeat" for step in tick_all()) for _ in range(clock.heartbeat_ticks))
-    expect(any(beats), f"the leader sends nothing in {counted(clock.heartbeat_ticks, 'tick')}")
-    complete(deliver_until_quiet(cluster, cluster.servers))
+    first = len(cluster.messages.sent)
+    for _ in range(clock.heartbeat_ticks):
+        tick_all()
+        complete(deliver_until_quiet(cluster, cluster.servers))
+    senders = {message.sender for message in cluster.messages.sent[first:]}
+    expect(leader in senders, f"the leader sends nothing in {counted(clock.heartbeat_ticks, 'tick')}")
     waiting = set(cluster.servers) - {leader}
     for ticks in range(1, clock.max_election_ticks + 1):
         campaigning = {step.server for step in tick_all() if step.event == "timeout"} & waiting
-        is_early = campaigning and ticks < clock.min_election_ticks
-        expect(not is_early, f"a follower campaigns only {counted(ticks, 'tick')} after a heartbeat")
+        longest_wait = ticks + clock.heartbeat_ticks - 1
+        is_early = campaigning and longest_wait < clock.min_election_ticks
+        expect(not is_early, f"a follower campaigns only {counted(longest_wait, 'tick')} after a heartbeat, or sooner")
         waiting -= campaigning
     expect(not waiting, f"a follower has not campaigned {clock.max_election_ticks} ticks after the last heartbeat")
     return [(executed.event.server, executed.fired_timer) for executed in cluster.executed]
@@ -338,14 +353,25 @@ def vote_requests(steps: list[TraceStep]) -> list[Message]:
     return [message for step in steps for message in step.sends if isinstance(message, RequestVote | PreVote)]
 
 
+def pass_intervals(cluster: CheckedCluster, leader: str) -> Iterator[None]:
+    """Let a few heartbeat intervals pass on all servers, because a leader may wait until a follower asks it.
+
+    Yields after each request.
+    """
+    for server in HEARTBEAT_ROUNDS * sorted(cluster.servers, key=lambda server: server != leader):
+        cluster.steps_of("heartbeat", server)
+        yield
+        yield from deliver_until_quiet(cluster, cluster.servers)
+
+
 def proposal(cluster: CheckedCluster, leader: str) -> ProposedEntry:
     """Propose a value, and let the leader send it."""
     complete(deliver_until_quiet(cluster, cluster.servers))
     cluster.steps_of("propose", leader)
-    cluster.steps_of("heartbeat", leader)
-    for message in cluster.messages.waiting:
-        if isinstance(message, AppendEntries) and message.entries:
-            return ProposedEntry(message, message.entries[-1].data)
+    for _ in pass_intervals(cluster, leader):
+        for message in cluster.messages.waiting:
+            if isinstance(message, AppendEntries) and message.entries:
+                return ProposedEntry(message, message.entries[-1].data)
     raise InconclusiveError("the leader sends no entry after propose and heartbeat")
 
 
@@ -377,6 +403,11 @@ QUESTIONS = (
         "delete all servers, disks and messages; count indexes from the end of the library's bootstrap",
     ),
     Question(
+        QuestionScripts.one_timer,
+        "Does a timeout fire only its own timer, once?",
+        "advance the clock only to the deadline of that timer; if the library owns its timers, implement only tick",
+    ),
+    Question(
         QuestionScripts.committed,
         "Does a cluster without faults commit an entry?",
         "let the server finish all its work in each request; then report its state, its log and all messages",
@@ -396,11 +427,6 @@ QUESTIONS = (
         QuestionScripts.heartbeat,
         "Does heartbeat reach all followers?",
         "advance the leader's clock by a whole heartbeat interval",
-    ),
-    Question(
-        QuestionScripts.one_timer,
-        "Does a timeout fire only its own timer, once?",
-        "advance the clock only to the deadline of that timer; if timers share a clock, ignore heartbeat at followers",
     ),
     Question(
         QuestionScripts.new_leader,

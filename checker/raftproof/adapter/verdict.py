@@ -96,10 +96,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
             that were checked against both the specification and the safety properties. `queue_steps[False]` counts the
             steps that were checked only against the safety properties.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
-        duty_counts: How often each duty fell due. Each key consists of the duty's name, whether the duty applied to the
-            run, and whether it was met. A duty does not apply if the adapter has not promised it, or lacks the
-            capability that implies it.
-        idle_duties: The duties that apply to the adapter, but never fell due, and so were not tested.
+        duty_counts: How often each duty fell due. Each key consists of the duty's name, whether the duty was promised
+            for the run, and whether it was met.
+        idle_duties: The promised duties that never fell due, and so were not tested.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
         is_vacuous: True if you selected a single search with the `explore` argument, and that search never reached the
@@ -124,6 +123,13 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     baseline: tuple[BaselineEntry, ...] = ()
     adapter_errors: tuple[str, ...] = ()
     is_vacuous: bool = False
+
+    @property
+    def met_duties(self) -> tuple[str, ...]:
+        """The duties that fell due and were never neglected. The adapter could promise them."""
+        met = {name for name, _, is_met in self.duty_counts if is_met}
+        neglected = {name for name, _, is_met in self.duty_counts if not is_met}
+        return tuple(name for name in DUTIES if name in met - neglected)
 
     @property
     def _outcome(self) -> Verdict:
@@ -287,9 +293,8 @@ def idle_duties(suite: AdapterSuite, counts: DutyCounts) -> tuple[str, ...]:
     if not any(result.runs for result in suite.results):
         return ()
     promises = {promise for result in suite.results for promise in result.promises}
-    due = {name for name, applies, _ in counts if applies}
-    applying = (name for name, duty in DUTIES.items() if duty.applies(suite.capabilities.can, promises))
-    return tuple(name for name in applying if name not in due)
+    due = {name for name, is_promised, _ in counts if is_promised}
+    return tuple(name for name in DUTIES if name in promises - due)
 
 
 def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Sequence[str]) -> Iterator[str]:

@@ -247,7 +247,7 @@ class Server(ABC):
         """Deliver a message."""
 
     def promises(self) -> Sequence[str]:
-        """Return the names of the optional duties that the library fulfils, such as "forward-writes".
+        """Return the names of the duties that the library must not neglect, such as "campaign-at-timeout".
 
         The answer may depend on the settings of the run in `self.host`. docs/reference/duties.md lists the names.
         """

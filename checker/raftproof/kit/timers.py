@@ -66,7 +66,8 @@ class ObservedLoopServer(ObservedServer):
     @property
     def capabilities(self) -> list[str]:
         makes_calls = type(self.server).respond is not EventLoopServer.respond
-        return [*super().capabilities, *(["tick"] if self.clock else []), *(["unreachable"] if makes_calls else [])]
+        timers = ["tick", "own_timers"] if self.clock else []
+        return [*super().capabilities, *timers, *(["unreachable"] if makes_calls else [])]
 
     @property
     def lacking(self) -> Mapping[str, str]:

@@ -20,6 +20,7 @@ from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.recovery import NEEDED_REQUESTS
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.adapter.schedules.features import doubtful_features, failed_trials
 from raftproof.arguments import checks_arguments
 from raftproof.findings.symptoms import REPLAY, Symptom
 from raftproof.kit import Cluster, Host, Server
@@ -55,8 +56,9 @@ def assert_follows_raft(
 ) -> None:
     """Run a cluster of your servers through a schedule, in this process, and fail if the cluster does not follow Raft.
 
-    Every step must be allowed by the specification, keep the safety properties, and meet the duties. After the faults
-    of a random schedule, the cluster must recover. A failure shows the shrunk schedule as a story, names its cause, and
+    Every step must be allowed by the specification, keep the safety properties, and meet the promised duties: those
+    that the server's `promises` returns, and the common ones in docs/reference/duties.md. After the faults of
+    a random schedule, the cluster must recover. A failure shows the shrunk schedule as a story, names its cause, and
     ends with an `@example` that repeats it.
 
     Args:
@@ -93,6 +95,7 @@ def assert_follows_raft(
         raise adapter.error or error from None
     symptom = next(symptoms_of(run, allowed), None)
     if symptom is None:
+        require_working_features(adapter, run, allowed)
         adapter.close()
         require_complete(run)
         require_distinct_data(run)
@@ -131,6 +134,17 @@ def symptoms_of(run: FinishedRun, allowed: Sequence[BaselineEntry]) -> Iterator[
     for symptom in sorted(deviations, key=lambda symptom: not examples[symptom.rule].is_unsafe):
         if symptom.deviation and not is_accepted(symptom.deviation, allowed):
             yield symptom
+
+
+def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequence[BaselineEntry]) -> None:
+    """Fail if the run has cast doubt on a declared feature, and the feature has no effect even without faults."""
+    __tracebackhide__ = True
+    cluster = run.cluster
+    features = doubtful_features(cluster.can, cluster.duties.counts)
+    for schedule in failed_trials(adapter, cluster.setup, cluster.can, features):
+        trial = replay(adapter, schedule)
+        for symptom in symptoms_of(trial, allowed):
+            raise AssertionError(f"a declared feature has no effect: {story(trial, symptom)}")
 
 
 def require_complete(run: FinishedRun) -> None:

@@ -13,9 +13,10 @@ from hypothesis import strategies as st
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.adapter.findings.saved import NEEDED_FIELDS
 from raftproof.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, EventKind
-from raftproof.adapter.recovery import recover
+from raftproof.adapter.recovery import LEADER_TEST_CHANCE, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events, similar_message
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
@@ -55,12 +56,14 @@ class RandomSchedule:
         rng = Rng(self.seed)
         capabilities = capabilities_of(adapter, ClusterSetup().resized(self.servers))
         options = ClusterOptions(ticks=may_tick and "tick" in capabilities.can and rng.chance(TICKS_CHANCE))
-        tape, _ = TapeGenerator(capabilities, ClusterSetup(options=options), self.servers, rng).write(None)
+        tape, _ = TapeGenerator(
+            capabilities, ClusterSetup(options=options, promises=COMMON_DUTIES), self.servers, rng
+        ).write(None)
         cluster = AdapterCluster(adapter, tape.setup)
         with suppress(*END_OF_RUN):
             down = TapeInterpreter(cluster).play(tape)
             if down is not None and cluster.violation is None:
-                return FinishedRun(cluster, recover(cluster, down))
+                return FinishedRun(cluster, recover(cluster, down, tests_leader=rng.chance(LEADER_TEST_CHANCE)))
         return FinishedRun(cluster)
 
 
@@ -155,7 +158,7 @@ def script(
     require_number("servers", servers, 1, MAX_SERVERS)
     require_number("spares", spares, 0, MAX_SERVERS - servers)
     require_number("seed", seed, 0, 2**63 - 1)
-    setup = ClusterSetup(options=parse_options(options), seed=seed).resized(servers, spares)
+    setup = ClusterSetup(options=parse_options(options), seed=seed, promises=COMMON_DUTIES).resized(servers, spares)
     lines = [" ".join(line.split()) for line in re.split("[;\n]", text) if line.strip()]
     if not lines:
         raise UsageError('the script is empty: expected events such as "timeout 1; RequestVote 1->2"')

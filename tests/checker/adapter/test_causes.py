@@ -165,10 +165,10 @@ def test_the_self_check_says_where_an_exception_was_raised() -> None:
 
 
 def test_a_liveness_finding_shows_the_step_that_goes_wrong() -> None:
-    saved = read_schedule(ROOT / "tests/data/schedules/standstill.json")
+    saved = read_schedule(ROOT / "tests/data/schedules/stall.json")
     judgement = replayed(mutant("follows-only-its-candidate"), saved.schedule)
     story, _, loop = brief(judgement).partition("These steps repeat")
-    assert re.search(r"server 1 becomes leader of term 1 .*\n +✗ This is where it goes wrong", story)
+    assert re.search(r"server 3 crashes.*\n +✗ This step triggers the stall", story)
     assert loop
 
 

@@ -23,6 +23,7 @@ from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.page import report_page
 from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import COMMAND, Ask, Changed, sampled, two_halves
+from tests.support.seeds import discover
 
 BEGIN = {"do": "begin", "servers": ["1"], "seed": 0}
 
@@ -295,7 +296,8 @@ def test_a_bad_answer(change: Any, complaint: str) -> None:
 
 @pytest.mark.parametrize("name", list(BAD_ANSWERS)[list(BAD_ANSWERS).index("cannot begin") + 1 :])
 def test_a_bad_answer_after_the_start_gives_no_verdict_about_the_library(name: str) -> None:
-    judgement = sampled(Changed(BAD_ANSWERS[name][0]), 300)
+    adapter = Changed(BAD_ANSWERS[name][0])
+    judgement = discover(lambda seed: sampled(adapter, 300, seed=seed), lambda judgement: judgement.adapter_errors)
     assert judgement.verdict == "inconclusive"
     assert judgement.adapter_errors
     assert report_page(adapter_report(judgement))

@@ -313,10 +313,11 @@ def test_a_leader_that_needs_long_for_its_only_follower_is_not_deposed() -> None
     assert after(leave_one_far_behind, ReferenceAdapter(BacksUpAtHeartbeats), down="1").cluster.violation is None
 
 
-def test_each_leader_has_heartbeat_timeouts() -> None:
+def test_the_same_time_passes_on_all_servers() -> None:
     schedule = schedule_of(leave_two_leaders, ReferenceAdapter())
     events = replay(ReferenceAdapter(), schedule._replace(down=())).cluster.events[len(schedule.events) :]
-    assert {event.server for event in events if event.do == "heartbeat"} == {"1", "2"}
+    intervals = [event.server for event in events if event.do == "heartbeat"]
+    assert intervals.count("1") == intervals.count("2") == intervals.count("3") > 0
 
 
 def test_a_removed_server_takes_no_part() -> None:

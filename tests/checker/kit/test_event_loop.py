@@ -196,7 +196,8 @@ def test_a_follower_that_has_answered_is_owed_heartbeats(
     for _ in range(8):
         cluster.ask("heartbeat", "1")
         cluster.settle("123")
-    assert list(cluster.deviations) == ["send-heartbeats"] * bool(forgotten)
+    neglected = {neglect.peer for neglect in cluster.duties.neglects if neglect.duty.name == "send-heartbeats"}
+    assert neglected == {forgotten} - {None}
 
 
 def test_reads_can_be_limited_to_runs_with_ticks() -> None:

@@ -40,10 +40,18 @@ impl Adapter {
 impl Server for Adapter {
     type Message = Message;
 
-    /// LIBRARY: the optional duties that it fulfils by design; see `raftproof docs reference/duties`.
-    /// With this promise, a leader must append or refuse every write, and a follower must forward or refuse it.
+    /// LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+    /// Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
     fn promises(&self, _: &Setup) -> Vec<&'static str> {
-        vec!["append-or-refuse-writes"]
+        vec![
+            "campaign-at-timeout",
+            "adopt-a-newer-term",
+            "acknowledge-all-entries",
+            "back-off",
+            "commit-in-time",
+            "append-writes",
+            "append-or-refuse-writes",
+        ]
     }
 
     /// LIBRARY: create a server from its disk alone.

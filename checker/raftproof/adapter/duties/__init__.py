@@ -1,8 +1,8 @@
 """Duties: what a server must do. The guards of the specification say only what it may do.
 
-A duty *falls due* when every design of Raft that we know would have to act, and is then either met or *neglected*. What
-depends on a library's design is an *optional* duty, which applies only if the adapter promises it. A neglect is a
-deviation, and becomes a violation only if a recovery stalls. docs/reference/duties.md lists the duties.
+A duty *falls due* when the paper or the thesis tells a server to act, and is then either met or *neglected*. Correct
+libraries depart from those texts in many ways, so a neglect is a deviation only if the adapter has *promised* the duty.
+Any other neglect is a note, an aim for a recovery, and a possible cause of a stall. See docs/reference/duties.md.
 
 - `elections`, `timers`, `replication`, `requests` and `transfers` contain the duties, one function for each.
 - `definition` says what a duty is, and `catalogue` collects them and relates them to the laws of the liveness proof.

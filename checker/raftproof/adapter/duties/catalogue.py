@@ -13,6 +13,17 @@ DUTIES: Mapping[str, Duty] = {
 }
 """The duties by name, in the order of their definitions."""
 
+COMMON_DUTIES = (
+    "campaign-at-timeout",
+    "adopt-a-newer-term",
+    "time-out",
+    "acknowledge-all-entries",
+    "back-off",
+    "commit-in-time",
+    "append-writes",
+)
+"""The duties that very different designs have in common. The templates and `raftproof.testing` promise them."""
+
 LAWS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
     "A guard or a safety property checks the law already.": (
         "log_is_well_formed",

@@ -30,14 +30,12 @@ class Due(NamedTuple):
     Attributes:
         is_met: Whether the server has done what it had to.
         peer: The other server that is concerned, if there is one.
-        since: The position of the earliest event that helped to make the duty due, if that event is in an earlier turn.
         is_met_later: An optional test for later turns. If a turn within the next few heartbeat rounds passes the
             test, the duty counts as met.
     """
 
     is_met: bool
     peer: str | None = None
-    since: int | None = None
     is_met_later: Callable[[Turn], bool] | None = None
 
 
@@ -45,9 +43,6 @@ Rule = Callable[[Turn], Iterator[Due]]
 
 Subject = Literal["leader", "other", "any"]
 """The servers that have a duty, by their role at the start of a turn."""
-
-SWITCHABLE_FEATURES = ("check_quorum", "hears_leader")
-"""The features that a library option may disable. If a run sets options, their duties apply only when promised."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -62,8 +57,6 @@ class Duty:
         neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
         source: Where the Raft paper or the thesis demands the duty.
         laws: The laws of our liveness proof that the duty stands for.
-        needs: The capability or the promise that implies the duty, or "" if every library has the duty.
-        is_optional: Whether the duty applies only to an adapter that promises it.
         waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.
     """
 
@@ -73,8 +66,6 @@ class Duty:
     neglect: str
     source: str
     laws: tuple[str, ...]
-    needs: str
-    is_optional: bool
     waits_for_disk: bool
 
     @cached_property
@@ -86,12 +77,6 @@ class Duty:
         """What a server must do, in one sentence."""
         return (inspect.getdoc(self.rule) or "").partition("\n\n")[0].replace("\n", " ")
 
-    def applies(self, can: Collection[str], promises: Collection[str], has_options: bool = False) -> bool:
-        """Return whether the duty applies to a run. `has_options` says whether the run sets any library options."""
-        if self.is_optional or (has_options and self.needs in SWITCHABLE_FEATURES):
-            return self.name in promises
-        return not self.needs or self.needs in can or self.needs in promises
-
 
 def duty(
     subject: Subject,
@@ -99,9 +84,7 @@ def duty(
     neglect: str,
     source: str,
     laws: tuple[str, ...] = (),
-    needs: str = "",
-    is_optional: bool = False,
     waits_for_disk: bool = True,
 ) -> Callable[[Rule], Duty]:
     """Return a decorator that turns a rule into a `Duty`. The arguments become the attributes of the duty."""
-    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, needs, is_optional, waits_for_disk)
+    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, waits_for_disk)

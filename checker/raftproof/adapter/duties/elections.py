@@ -21,10 +21,9 @@ AWAITED_VOTE = {"pre-candidate": msg.PreVoteResponse, "candidate": msg.RequestVo
 )
 def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
     """A voter whose election timer expires begins a campaign."""
-    running = turn.history.views.keys() - turn.history.down  # a library may know that it has no connections
-    if turn.before.may_campaign and turn.before.is_quorum(running) and not turn.memory.was_refused:
-        ends_last_campaign = turn.before.role != "follower" and turn.after.role in ("follower", "leader")
-        yield Due(turn.begins_campaign or turn.asks_again or ends_last_campaign)
+    if turn.before.may_campaign:
+        asks_for_votes = any(isinstance(message, VOTE_REQUESTS) for message in turn.sends)
+        yield Due(turn.begins_campaign or asks_for_votes or turn.is_elected)
 
 
 @duty(
@@ -35,9 +34,8 @@ def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
 )
 def campaign_for_a_reason(turn: Turn) -> Iterator[Due]:
     """A voter campaigns only at an election timeout, or because its leader asks it to."""
-    has_reason = (
-        turn.input in ("timeout", "tick", "unreachable", msg.TimeoutNow, msg.Other, *VOTES) or turn.memory.excuse
-    )
+    may_time_out = turn.input == "timeout" or (turn.duration and turn.history.has_ticks)
+    has_reason = may_time_out or turn.input in (msg.TimeoutNow, msg.PreVoteResponse)
     if not has_reason and turn.is_steady_voter(turn.server) and not turn.may_be_sole_voter:
         yield Due(not turn.begins_campaign)
 
@@ -48,12 +46,10 @@ def campaign_for_a_reason(turn: Turn) -> Iterator[Due]:
     "tick",
     neglect="enters a new term without asking for pre-votes, although PreVote is on",
     source="thesis 9.6",
-    needs="pre_vote",
 )
 def ask_before_a_new_term(turn: Turn) -> Iterator[Due]:
     """With PreVote, a server asks for pre-votes before it enters a new term."""
-    is_usual = turn.history.options.pre_vote and turn.memory.excuse != "transfer"
-    if is_usual and turn.begins_campaign and not turn.may_be_sole_voter:
+    if turn.history.options.pre_vote and turn.begins_campaign and not turn.may_be_sole_voter:
         yield Due(turn.after.term == turn.before.term)
 
 
@@ -64,7 +60,6 @@ def ask_before_a_new_term(turn: Turn) -> Iterator[Due]:
     msg.TimeoutNow,
     neglect="campaigns, although it has not applied a committed membership change",
     source="thesis 4.1",
-    is_optional=True,
 )
 def apply_changes_before_campaigning(turn: Turn) -> Iterator[Due]:
     """A server that uses a configuration only once it is applied does not campaign while a committed one is waiting."""
@@ -85,8 +80,7 @@ def ask_all_voters(turn: Turn) -> Iterator[Due]:
     """A server that campaigns asks every other voter."""
     if turn.begins_campaign and turn.after.role != "leader" and turn.is_steady_voter(turn.server):
         for peer in turn.others:
-            is_voter = all(members.is_voter(peer) for members in turn.after.configurations)
-            if is_voter and peer not in turn.history.down:
+            if all(members.is_voter(peer) for members in turn.after.configurations):
                 yield Due(turn.sends_to(peer), peer)
 
 
@@ -102,10 +96,6 @@ def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     campaign = turn.memory.campaign
     if campaign and turn.input is AWAITED_VOTE.get(turn.before.role) and campaign.is_granted_by(turn.delivery):
         granted = {*campaign.granted, turn.message.sender}
-        # A voter that has entered the term of a pre-vote already may say so, even if it grants the pre-vote.
-        may_follow = turn.before.term < turn.after.term <= turn.history.views[turn.message.sender].term
-        if may_follow and turn.after.role == "follower":
-            return
         if turn.before.is_voter(turn.server) and turn.before.is_quorum(granted):
             yield Due(turn.after.role not in (turn.before.role, "follower"), turn.sender)
 
@@ -116,7 +106,6 @@ def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     neglect="enters a new term, although no quorum has granted it a pre-vote in this round",
     source="thesis 9.6",
     laws=("waits_for_a_quorum", "counts_only_granted_pre_votes"),
-    needs="pre_vote",
 )
 def wait_for_pre_votes(turn: Turn) -> Iterator[Due]:
     """A pre-candidate becomes a candidate only with the pre-votes of a quorum, all received since it has asked."""
@@ -140,9 +129,7 @@ def wait_for_pre_votes(turn: Turn) -> Iterator[Due]:
 def keep_campaigning(turn: Turn) -> Iterator[Due]:
     """A campaign goes on until it is decided, a leader or a newer term appears, or the election timer expires."""
     campaign, before, after = turn.memory.campaign, turn.before, turn.after
-    is_lost = any(other.role == "leader" and other.term >= before.term for other in turn.history.views.values())
-    has_news = is_lost or after.term != before.term or after.state.commit != before.state.commit
-    if campaign and before.role in AWAITED_VOTE and before.is_voter(turn.server) and not has_news:
+    if campaign and before.role in AWAITED_VOTE and before.is_voter(turn.server) and after.term == before.term:
         refused = campaign.refused | ({turn.sender} if turn.input in VOTES and not is_grant(turn.message) else set())
         if before.is_quorum(turn.history.views.keys() - refused):
             yield Due(after.role != "follower", turn.sender)
@@ -152,11 +139,11 @@ def keep_campaigning(turn: Turn) -> Iterator[Due]:
 
 
 def deserves_vote(turn: Turn) -> bool:
-    """Return whether a vote request is for a newer term, is not a duplicate, and shows an up-to-date log."""
+    """Return whether a vote request is for a newer term, and shows an up-to-date log."""
     request, voter = turn.message, turn.before
     assert isinstance(request, VOTE_REQUESTS)
     is_up_to_date = (request.last_term, request.last_index) >= voter.log_position
-    return request.term > voter.term and is_up_to_date and not turn.is_repeated
+    return request.term > voter.term and is_up_to_date
 
 
 def may_hear_leader(turn: Turn) -> bool:
@@ -164,7 +151,7 @@ def may_hear_leader(turn: Turn) -> bool:
     lease_tick, clock = turn.memory.lease_tick, turn.history.clock
     if turn.before.role == "leader" or turn.event.hears_leader:
         return True
-    if clock:
+    if turn.history.options.ticks:
         return lease_tick is not None and turn.at.tick - lease_tick <= clock.max_election_ticks
     return lease_tick is not None and "hears_leader" not in turn.history.can
 
@@ -193,11 +180,10 @@ def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
     neglect="does not grant the request of server {peer}, which takes it for a voter",
     source="thesis 4.1",
     laws=("grants_its_vote",),
-    is_optional=True,
 )
 def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
-    """A learner grants its vote like a voter, because it may not know yet that it was promoted."""
-    is_asked = turn.before.is_learner(turn.server) and turn.before.is_voter(turn.message.sender)
+    """A learner or a new server grants its vote like a voter, because it may not know yet that it has become one."""
+    is_asked = not turn.before.may_be_voter(turn.server) and turn.before.is_voter(turn.message.sender)
     if is_asked and deserves_vote(turn) and not may_hear_leader(turn):
         yield Due(grants_vote(turn), turn.sender)
 
@@ -208,7 +194,6 @@ def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
     neglect="does not grant the request of server {peer}, of whose addition it has not heard",
     source="thesis 4.1",
     laws=("grants_its_vote",),
-    is_optional=True,
 )
 def vote_for_an_unknown_server(turn: Turn) -> Iterator[Due]:
     """A voter grants its vote also to a server that its log does not name yet."""
@@ -222,7 +207,6 @@ def vote_for_an_unknown_server(turn: Turn) -> Iterator[Due]:
     *VOTE_REQUESTS,
     neglect="lets the campaign of server {peer} disturb a working leader",
     source="thesis 4.2.3",
-    needs="hears_leader",
 )
 def ignore_disruptive_servers(turn: Turn) -> Iterator[Due]:
     """A server that has just heard its leader, or that leads, neither votes for a candidate nor adopts its term."""
@@ -230,8 +214,8 @@ def ignore_disruptive_servers(turn: Turn) -> Iterator[Due]:
     if turn.before.role == "leader":
         heard = None if turn.leadership.was_asked_to_transfer else turn.leadership.answered_by_quorum(turn)
     if heard and turn.delivery.reason == "timeout" and turn.message.term > turn.before.term:
-        is_recent = turn.at.tick - heard.tick <= clock.heartbeat_ticks if clock else turn.event.hears_leader
-        if is_recent:
+        is_recent = turn.history.has_ticks and turn.at.tick - heard.tick <= clock.heartbeat_ticks
+        if is_recent or turn.event.hears_leader:
             yield Due(not grants_vote(turn) and turn.after.term == turn.before.term, turn.sender)
 
 
@@ -253,7 +237,7 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     is_awaited = turn.input in TO_LEADER if server.role == "leader" else turn.input is AWAITED_VOTE.get(server.role)
     if message.term > server.term and server.is_member(message.sender) and server.is_member(turn.server):
         is_refusal = is_awaited and not is_grant(message)
-        if turn.input in FROM_LEADER or (is_refusal and turn.is_answer_in_order and not turn.is_answer_overtaken):
+        if turn.input in FROM_LEADER or (is_refusal and turn.answered_request):
             yield Due(turn.after.term >= message.term, turn.sender)
 
 
@@ -264,7 +248,6 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     neglect="does not tell server {peer}, a leader of an older term, that it is deposed",
     source="Figure 2",
     laws=("follows_its_leader",),
-    is_optional=True,
 )
 def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
     """A server answers a leader of an older term with its own term."""
@@ -278,7 +261,6 @@ def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
     neglect="does not tell server {peer}, a pre-candidate of an older term, the newer term",
     source="thesis 9.6",
     laws=("tells_an_old_candidate",),
-    is_optional=True,
 )
 def answer_an_old_candidate(turn: Turn) -> Iterator[Due]:
     """A server without a leader answers a request for a pre-vote in an older term with its own term."""

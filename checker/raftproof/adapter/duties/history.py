@@ -10,7 +10,7 @@ from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, DeclaredClo
 from raftproof.oracle import steps as msg
 
 FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
-TO_LEADER = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
+TO_LEADER = (msg.AppendEntriesResponse, msg.HeartbeatResponse, msg.Fetch)
 VOTE_REQUESTS = (msg.RequestVote, msg.PreVote)
 VOTES = (msg.RequestVoteResponse, msg.PreVoteResponse)
 
@@ -18,7 +18,7 @@ CampaignReason = Literal["timeout", "transfer"]
 
 
 class RunTime(NamedTuple):
-    """A point in time: the position of an event in the run, and how often that event's server has ticked so far."""
+    """A point in time: the position of an event in the run, and the time on that event's server's clock."""
 
     position: int
     tick: int
@@ -60,28 +60,25 @@ class RunHistory:
 
     Attributes:
         can: The capabilities that the adapter has declared for the run.
-        makes_calls: Whether the library's messages are remote calls and their replies.
-        clock: The library's timers, in a run with ticks.
+        clock: The library's timers if they run, and otherwise those that the protocol assumes.
+        has_ticks: Whether the library's own timers run.
         views: Each server after its last event.
         down: The servers that are crashed, or may have stopped after a failed write.
         started: For each server, the position of its last crash, restart or failed write.
         campaigned: For each server, the position of the last turn in which it may have begun a campaign.
-        timed_out: For each server, the position of the last event in which an election timeout passed or a remote
-            call failed.
         settled: The names of the reads that were answered or refused.
         has_transfers: Whether any server was asked for a transfer.
     """
 
-    def __init__(self, options: ClusterOptions, can: Collection[str], clock: DeclaredClock | None) -> None:
+    def __init__(self, options: ClusterOptions, can: Collection[str], clock: DeclaredClock, has_ticks: bool) -> None:
         self.can = can
-        self.makes_calls = "unreachable" in can
         self.options = options
-        self.clock = clock if options.ticks or "own_timers" in can else None
+        self.clock = clock
+        self.has_ticks = has_ticks
         self.views: dict[str, ReportedServer] = {}
         self.down: set[str] = set()
         self.started: dict[str, int] = defaultdict(lambda: -1)
         self.campaigned: dict[str, int] = defaultdict(lambda: -1)
-        self.timed_out: dict[str, int] = defaultdict(lambda: -1)
         self.settled: set[str] = set()
         self.has_transfers = False
         self._by_id: dict[object, SentMessage] = {}

@@ -25,38 +25,27 @@ class MemberLink:
     """What a leader knows about one other member.
 
     Attributes:
-        last_sent: When the leader last sent the member entries or a heartbeat.
+        sent_tick: When the leader last sent the member entries or a heartbeat.
         heard_tick: The last tick at which the leader may have counted the member as active.
         answered: When the leader sent the latest message that the member has accepted.
-        acknowledged: The highest index that the member has acknowledged in a response that the leader may not ignore.
+        acknowledged: The highest index that the member has acknowledged in a response to `last_request`.
         last_request: The latest AppendEntries or snapshot sent. A leader may ignore answers to earlier requests.
         is_waiting: Whether the answer to `last_request` may be outstanding.
-        is_pipelined: Whether `last_request` was sent while an earlier request was unanswered. A leader may handle
-            answers only in order.
-        unanswered: The requests that carry entries and still await an answer. A request is dropped from this list once
-            its entries are sent again or are covered by the match index.
-        is_heartbeat: Whether `last_request` is an empty heartbeat. If the member rejects such a heartbeat, the leader
-            may start to probe the member's log without backing off yet.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
         has_snapshot: Whether the member was sent a snapshot. The leader may then probe without backing off.
-        silent_heartbeats: The number of heartbeat timeouts since `last_sent`, or since the reply to a call.
         round_start: The position of the last heartbeat.
         progress: The state of the member's replication at that heartbeat.
         stuck_rounds: The number of consecutive rounds in which no message was lost and `progress` did not change.
     """
 
-    last_sent: RunTime
+    sent_tick: int
     heard_tick: int
     answered: RunTime | None = None
     acknowledged: int = 0
     last_request: msg.Message | None = None
     is_waiting: bool = True
-    is_pipelined: bool = False
-    unanswered: list[msg.AppendEntries] = field(default_factory=list)
-    is_heartbeat: bool = False
     rejected: int | None = None
     has_snapshot: bool = False
-    silent_heartbeats: int = 0
     round_start: int | None = None
     progress: object = None
     stuck_rounds: int = 0
@@ -68,10 +57,6 @@ class MemberLink:
             self.answered = max(self.answered or request.at, request.at)
         self.acknowledged, self.rejected = self.acknowledged_after(turn), self.rejected_after(turn)
         self.is_waiting &= self._awaited_response(turn) is None
-        if turn.history.makes_calls:
-            self.silent_heartbeats = 0
-        if request:
-            self.unanswered = [sent for sent in self.unanswered if sent is not request.message]
 
     def _awaited_response(self, turn: ObservedTurn) -> msg.AppendEntriesResponse | None:
         """Return the message of a turn if it is the member's first response to `last_request`."""
@@ -84,7 +69,7 @@ class MemberLink:
 
     def acknowledged_after(self, turn: ObservedTurn) -> int:
         response = self._awaited_response(turn)
-        if response and response.success and not self.is_pipelined:
+        if response and response.success:
             return max(self.acknowledged, response.index)
         return self.acknowledged
 
@@ -93,7 +78,7 @@ class MemberLink:
             return self.rejected
         response = self._awaited_response(turn)
         if response and not response.success and isinstance(self.last_request, msg.AppendEntries):
-            return self.last_request.prev_index if turn.is_answer_in_order and not self.is_heartbeat else None
+            return self.last_request.prev_index
         return None  # any other response may change where the leader continues
 
     def is_up_to_date(self, turn: ObservedTurn) -> bool:
@@ -102,17 +87,9 @@ class MemberLink:
         return has_answered and self.acknowledged_after(turn) == turn.before.state.last
 
     def note_sent(self, message: msg.Message, turn: ObservedTurn) -> None:
-        self.last_sent, self.silent_heartbeats = turn.at, 0
+        self.sent_tick = turn.at.tick
         self.has_snapshot |= isinstance(message, msg.InstallSnapshot)
         if not isinstance(message, msg.Heartbeat):
-            is_retry = turn.is_heartbeat or self.last_request is None
-            self.is_pipelined = self.is_waiting and not is_retry
-            if isinstance(message, msg.AppendEntries) and message.entries:
-                match_index = (turn.after.state.match or {}).get(message.to, 0)
-                earlier = [sent for sent in self.unanswered if match_index <= sent.prev_index < message.prev_index]
-                self.is_pipelined |= bool(earlier)
-                self.unanswered = [*earlier, message]
-            self.is_heartbeat = turn.is_heartbeat and not getattr(message, "entries", ())
             self.last_request, self.is_waiting, self.rejected = message, True, None
 
     def was_lossless(self, turn: ObservedTurn, peer: str) -> bool:
@@ -195,11 +172,6 @@ class TermInOffice:
         inherited: The leader's last log index before its election. All later entries belong to its term.
         was_asked_to_transfer: Whether a transfer may have begun in this term, even if it is over.
         targets: The servers to which the leader may have been asked to transfer leadership.
-        invited: The servers that the leader was asked to add.
-        is_preparing_change: Whether the leader has sent entries to an invited server that is not yet a member.
-        may_know_newer_term: Whether the leader has received a message of a newer term without stepping down.
-        has_timed_out: Whether the leader has had a "timeout" or "check_quorum" event in this term. These events let an
-            election timeout pass, which ends any lease.
     """
 
     inherited: int
@@ -208,10 +180,6 @@ class TermInOffice:
     transfer: OngoingTransfer | None = None
     was_asked_to_transfer: bool = False
     targets: set[str] = field(default_factory=set)
-    invited: set[str] = field(default_factory=set)
-    is_preparing_change: bool = False
-    may_know_newer_term: bool = False
-    has_timed_out: bool = False
 
     def has_committed(self, leader: ReportedServer) -> bool:
         """Return whether the leader has committed an entry of its own term."""
@@ -231,15 +199,12 @@ class TermInOffice:
                 return moment
         return None
 
-    def has_lease(self, turn: ObservedTurn) -> bool:
-        """Return whether the leader has no reason to doubt its quorum. A leader in doubt may refuse requests."""
-        clock = turn.history.clock
-        if clock is None:
-            return not self.has_timed_out or self.answered_by_quorum(turn) is not None
-        answered = self.answered_by_quorum(turn)
-        # A lease may be somewhat shorter than the election timeout.
-        lease_ticks = max(clock.heartbeat_ticks, clock.min_election_ticks // 2)
-        return answered is not None and turn.at.tick - answered.tick <= lease_ticks
+    def hears_quorum(self, turn: ObservedTurn) -> bool:
+        """Return whether a quorum has answered the leader within the last half of the shortest election timeout."""
+        clock, answered = turn.history.clock, self.answered_by_quorum(turn)
+        if answered is None or turn.input in ("timeout", "check_quorum"):
+            return False
+        return turn.at.tick - answered.tick <= max(clock.heartbeat_ticks, clock.min_election_ticks // 2)
 
     def note(self, turn: ObservedTurn) -> None:
         if turn.stays_leader:
@@ -247,28 +212,20 @@ class TermInOffice:
             self._note_input(turn)
         self._note_members(turn)
         for message in turn.sends:
-            if isinstance(message, FROM_LEADER) and message.term == turn.after.term:
-                self.is_preparing_change |= message.to in self.invited and not turn.after.is_member(message.to)
-                if message.to in self.links:
-                    self.links[message.to].note_sent(message, turn)
+            if isinstance(message, FROM_LEADER) and message.term == turn.after.term and message.to in self.links:
+                self.links[message.to].note_sent(message, turn)
         if not turn.is_clear:
-            self._excuse(turn)
+            self._restart_deadlines(turn)
 
     def _note_rounds(self, turn: ObservedTurn) -> None:
         answered = self.answered_by_quorum(turn) if self.reads and turn.is_heartbeat else None
-        settled = [read.arrival for read in self.reads if read.is_settled(turn)]
         self.reads = [read for read in self.reads if not (read.is_settled(turn) or read.is_overdue(turn, answered))]
-        for read in self.reads:
-            # A leader that confirms one batch of reads at a time turns to a read only after the earlier ones.
-            if settled and settled[0] < read.arrival:
-                read.round_start, read.rounds = None, 0
         if not turn.is_heartbeat:
             return
         for read in self.reads:
             read.rounds += read.ends_round(answered)
             read.round_start = turn.at.position
         for peer, link in self.links.items():
-            link.silent_heartbeats += 1
             if turn.begins_round_for(peer):
                 progress = link.progress_of(turn, peer)
                 is_stuck = progress is not None and progress == link.progress and link.was_lossless(turn, peer)
@@ -276,18 +233,13 @@ class TermInOffice:
                 link.round_start, link.progress = turn.at.position, progress
 
     def _note_input(self, turn: ObservedTurn) -> None:
-        if turn.received:
-            self.may_know_newer_term |= turn.message.term > turn.before.term and turn.input is not msg.PreVote
-            if link := self.links.get(turn.message.sender):
-                link.heard_tick = turn.at.tick
-                if turn.is_clear and isinstance(turn.message, TO_LEADER) and turn.message.term == turn.after.term:
-                    link.note_response(turn)
-        if turn.event.do in ("timeout", "check_quorum"):
-            self.has_timed_out = True
+        if link := self.links.get(turn.sender or ""):
+            link.heard_tick = turn.at.tick
+            if turn.is_clear and isinstance(turn.message, TO_LEADER) and turn.message.term == turn.after.term:
+                link.note_response(turn)
+        if turn.input in ("timeout", "check_quorum"):  # these inputs need not fire the leader's other timers
             for link in self.links.values():
-                link.answered = None
-        if turn.event.do in ("change", "change_voters") and turn.event.to != "removed":
-            self.invited.update(filter(None, (turn.event.member, *turn.event.add)))
+                link.sent_tick = link.heard_tick = turn.at.tick
         request = turn.request
         if request and request.event.do == "read" and turn.has_arrived and not turn.is_repeated:
             self._note_read(turn, request)
@@ -305,11 +257,11 @@ class TermInOffice:
     def _note_transfer(self, turn: ObservedTurn) -> None:
         clock, targets = turn.history.clock, turn.transfer_targets
         if transfer := self.transfer:
-            has_expired = clock and turn.at.tick - transfer.tick > TRANSFER_TIMEOUTS * clock.max_election_ticks
-            may_have_expired = clock and turn.at.tick - transfer.tick >= clock.min_election_ticks - 1
+            elapsed = turn.at.tick - transfer.tick
+            has_expired = turn.input == "tick" and elapsed > TRANSFER_TIMEOUTS * clock.max_election_ticks
             if turn.is_clear and (has_expired or turn.event.do == "timeout"):
                 self.transfer = None
-            elif may_have_expired or turn.event.do == "check_quorum" or not turn.after.is_voter(transfer.target or ""):
+            elif elapsed >= clock.min_election_ticks - 1 or not turn.after.is_voter(transfer.target or ""):
                 transfer.target = None
         if any(map(turn.before.may_be_voter, targets)) or (targets and not turn.is_clear):
             is_certain = turn.is_clear and turn.event.do == "transfer" and not (self.transfer or turn.refused)
@@ -324,19 +276,17 @@ class TermInOffice:
         leader = turn.after
         if not self.links or leader.configurations != turn.before.configurations:
             members = filter(leader.is_member, turn.others)
-            self.links = {peer: self.links.get(peer) or MemberLink(turn.at, turn.at.tick) for peer in members}
+            self.links = {peer: self.links.get(peer) or MemberLink(turn.at.tick, turn.at.tick) for peer in members}
             for link in self.links.values():  # a library may count the members of a new configuration as active
                 link.heard_tick = turn.at.tick
-            if all(map(leader.is_member, self.invited)):
-                self.invited.clear()
-                self.is_preparing_change = False
 
-    def _excuse(self, turn: ObservedTurn) -> None:
+    def _restart_deadlines(self, turn: ObservedTurn) -> None:
         """Restart all deadlines, because the leader may have been waiting for its disk."""
         for link in self.links.values():
-            link.last_sent, link.heard_tick, link.is_waiting = turn.at, turn.at.tick, True
+            link.sent_tick = link.heard_tick = turn.at.tick
+            link.is_waiting = True
             link.last_request = link.rejected = link.round_start = None
-            link.silent_heartbeats = link.stuck_rounds = 0
+            link.stuck_rounds = 0
         for read in self.reads:
             read.round_start, read.rounds = None, 0
         if self.transfer:

@@ -1,14 +1,9 @@
-"""Facts about a server that follow from its earlier inputs but that no step reports, such as which leader it follows.
-
-Some facts oblige the server to act, and others excuse it from acting. To avoid false alarms, an obligation is recorded
-only when it is certain, whereas an excuse is recorded as soon as it is possible.
-"""
+"""Facts about a server that follow from its earlier inputs but that no step reports, such as its leader."""
 
 from dataclasses import dataclass, field
 
 from raftproof.adapter.duties.history import (
     FROM_LEADER,
-    VOTE_REQUESTS,
     VOTES,
     CampaignReason,
     RunTime,
@@ -30,15 +25,13 @@ class Campaign:
     maybe_granted: set[str]
     """The servers whose grant may count. This includes late grants for earlier PreVote rounds, which share the term."""
     refused: set[str] = field(default_factory=set)
-    may_have_expired: bool = False
-    """Whether a heartbeat interval has passed, so that a library that uses remote calls may have cancelled them."""
 
     def is_granted_by(self, response: SentMessage) -> bool:
         """Return whether a response is a grant that the server has to count."""
         request = response.cause
         if request is None or request.at.position < self.position or response.message.term > request.message.term:
             return False
-        return is_grant(response.message) and response.message.sender not in self.refused and not self.may_have_expired
+        return is_grant(response.message) and response.message.sender not in self.refused
 
 
 def is_grant(message: msg.Message) -> bool:
@@ -55,11 +48,7 @@ class ServerMemory:
         voted: When the server last granted a vote or began a campaign, if nothing has reset its timer since.
         lease_tick: The last tick at which the server may have heard a leader; None if it has since campaigned.
         timer_tick: The last tick at which the election timer may have been reset.
-        excuse: The reason for a campaign that the server may have postponed, for example until it has a connection.
-            While this is set, the server may begin a campaign at any input.
-        was_refused: Whether a voter has refused the server's latest campaign. The server may then wait longer, to give
-            better candidates time.
-        campaign: The server's current campaign, if it began with the usual requests for votes.
+        campaign: The server's current campaign, if it began in a clear turn.
     """
 
     lease_tick: int | None
@@ -67,8 +56,6 @@ class ServerMemory:
     leader: str | None = None
     heard_leader: RunTime | None = None
     voted: RunTime | None = None
-    excuse: CampaignReason | None = None
-    was_refused: bool = False
     campaign: Campaign | None = None
     leadership: TermInOffice | None = None
 
@@ -84,19 +71,10 @@ class ServerMemory:
         self.leadership.note(turn)
 
     def _note_campaign(self, turn: ObservedTurn) -> None:
-        if turn.input is msg.TimeoutNow or (turn.input is msg.Other and turn.history.has_transfers):
-            self.excuse = "transfer"
-        elif turn.event.do == "timeout" or not turn.is_clear:
-            self.excuse = self.excuse or "timeout"
-        self.was_refused |= turn.input in VOTES and not is_grant(turn.message)
         if turn.begins_campaign and turn.is_clear:
-            campaign = Campaign(turn.at.position, self._reason_to_campaign(turn), {turn.server}, {turn.server})
-            is_usual = any(isinstance(message, VOTE_REQUESTS) for message in turn.sends)
-            self.campaign, self.excuse, self.was_refused = campaign if is_usual else None, None, False
+            self.campaign = Campaign(turn.at.position, self._reason_to_campaign(turn), {turn.server}, {turn.server})
         elif not turn.is_clear or turn.after.term != turn.before.term:
             self.campaign = None
-        elif self.campaign and (turn.input == "heartbeat" or turn.asks_again):
-            self.campaign.may_have_expired = True
         elif self.campaign and turn.input in VOTES:
             if self.campaign.is_granted_by(turn.delivery):
                 self.campaign.granted.add(turn.message.sender)
@@ -107,7 +85,7 @@ class ServerMemory:
             return "transfer"
         if turn.input is msg.PreVoteResponse:
             return self.campaign.reason if self.campaign else None
-        return "timeout" if turn.event.do in ("timeout", "tick") and self.excuse != "transfer" else None
+        return "timeout" if turn.duration else None
 
     def _note_timers(self, turn: ObservedTurn) -> None:
         before, after = turn.before, turn.after
@@ -126,6 +104,7 @@ class ServerMemory:
             self.lease_tick = turn.at.tick
         elif turn.begins_campaign:
             self.lease_tick = None
-        is_reset = hears_leader or has_voted or has_changed or turn.begins_campaign or turn.asks_again
-        if is_reset or not (turn.is_clear and after.may_campaign):
+        is_reset = hears_leader or has_voted or has_changed or turn.begins_campaign
+        # Only ticks measure the election timer. The other inputs that take time may fire it, or leave it alone.
+        if is_reset or turn.input in ("timeout", "heartbeat") or not (turn.is_clear and after.may_campaign):
             self.timer_tick = turn.at.tick

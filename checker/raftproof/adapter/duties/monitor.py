@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
+from raftproof.adapter.clocks import duration_of
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.duties.definition import Due, Duty, Turn
 from raftproof.adapter.duties.history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
@@ -21,7 +22,7 @@ GRACE_ROUNDS = 2
 ROUTINE_INPUTS = ("heartbeat", "tick", "read", "apply", *TO_LEADER)
 
 DutyCounts = Counter[tuple[str, bool, bool]]
-"""How often duties fell due, keyed by the duty's name, whether it applied to the run, and whether it was met."""
+"""How often duties fell due, keyed by the duty's name, whether it was promised for the run, and whether it was met."""
 
 
 class Neglect(NamedTuple):
@@ -30,14 +31,14 @@ class Neglect(NamedTuple):
     Attributes:
         event: The input at which the duty fell due.
         position: The position in the run of the event after which the duty was overdue.
-        since: The position of the earliest event that helped to make the duty due.
+        is_promised: Whether the adapter has promised the duty, which makes the neglect a deviation.
     """
 
     duty: Duty
     event: ClusterEvent
     peer: str | None
     position: int
-    since: int
+    is_promised: bool
 
     def __str__(self) -> str:
         return f"server {self.event.server} {self.duty.neglect.format(peer=self.peer)}"
@@ -53,18 +54,14 @@ class GracePeriod:
     round_start: int | None = None
     rounds: int = 0
 
-    def is_over(self, turn: Turn) -> bool:
-        """Update the count of heartbeat rounds, and return whether the grace period has ended.
-
-        A round counts only if both a quorum and the member that the duty concerns have answered it.
-        """
+    def count_round(self, turn: Turn) -> None:
+        """Count the heartbeat round that ends in this turn, if both a quorum and the concerned member have answered."""
         if turn.is_heartbeat:
             link = turn.leadership.links.get(self.due.peer or "")
             answers = [turn.leadership.answered_by_quorum(turn), *([link.answered] if link else [])]
             if self.round_start is not None:
                 self.rounds += all(answer and answer.position >= self.round_start for answer in answers)
             self.round_start = turn.at.position
-        return self.rounds == GRACE_ROUNDS
 
 
 @cache
@@ -75,19 +72,18 @@ def duties_at(input: Input, is_leader: bool, waits_for_disk: bool) -> list[Duty]
 
 
 class DutyMonitor:
-    """Checks the duties in one run. It also counts optional duties that were not promised, so reports can suggest them.
+    """Checks all duties in one run, whether or not they are promised.
 
     Attributes:
         counts: How often each duty fell due.
-        neglects: The neglects of the duties that apply to the run, in their order.
+        neglects: All neglects, in their order.
     """
 
     def __init__(self, history: RunHistory, promises: Collection[str]) -> None:
         self.history = history
         self.counts: DutyCounts = Counter()
         self.neglects: list[Neglect] = []
-        has_options = bool(history.options.library)
-        self._applying = {name for name, duty in DUTIES.items() if duty.applies(history.can, promises, has_options)}
+        self._promises = promises
         self._position = -1
         self._memories: dict[str, ServerMemory] = {}
         self._ticks: Counter[str] = Counter()
@@ -122,7 +118,7 @@ class DutyMonitor:
         """
         self._position = position
         server, history = event.server, self.history
-        self._ticks[server] += event.do == "tick"
+        self._ticks[server] += duration_of(event.do, history.clock)
         turn = self._open_turns.pop(server, None)
         if turn is None or event.do not in ("sync", "complete"):
             if turn is not None:
@@ -150,13 +146,11 @@ class DutyMonitor:
     def _begin_turn(self, event: ClusterEvent, message: msg.Message | None, steps: Sequence[msg.TraceStep]) -> Turn:
         server, history = event.server, self.history
         history.has_transfers |= event.do == "transfer"
-        if event.do in ("timeout", "check_quorum") or any(step.failed_call for step in steps):
-            history.timed_out[server] = self._position
         view, memory = history.views[server], self._memories[server]
         received = history.record_of(message) if message else None
         # A transport with connections drops the messages that were sent before their receiver started.
         is_dropped = received is not None and received.at.position < history.started[server]
-        is_dropped |= received is not None and not steps and history.makes_calls  # a reply after its call has ended
+        is_dropped |= received is not None and not steps and "unreachable" in history.can  # its call has ended
         is_stopped = server in history.down or server in self._removed or not (steps or view.is_member(server))
         is_unknown_leader = view.role == "leader" and memory.leadership is None  # a sole voter may start as one
         has_arrived = not (is_dropped or is_stopped or is_unknown_leader)
@@ -200,17 +194,17 @@ class DutyMonitor:
     def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
         assert grace.due.is_met_later is not None
         is_met = grace.due.is_met_later(turn)
-        if is_met or grace.is_over(turn):
+        grace.count_round(turn)
+        if is_met or grace.rounds == GRACE_ROUNDS:
             self._count(grace.duty, grace.due._replace(is_met=is_met), grace.began)
         else:
             self._grace_periods[turn.server] = grace
 
     def _count(self, duty: Duty, due: Due, turn: Turn) -> None:
-        applies = duty.name in self._applying
-        self.counts[duty.name, applies, due.is_met] += 1
-        if applies and not due.is_met:
-            since = turn.at.position if due.since is None else due.since
-            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, since))
+        is_promised = duty.name in self._promises
+        self.counts[duty.name, is_promised, due.is_met] += 1
+        if not due.is_met:
+            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised))
 
     def _explain_messages(self, turn: Turn) -> None:
         """Record what caused each message that a clear turn sends, and mark the received message as handled."""

@@ -23,7 +23,7 @@ STUCK_ROUNDS = 4
 def follow_the_leader(turn: Turn) -> Iterator[Due]:
     """A member that hears the leader of its term, or of a newer one, becomes its follower and answers."""
     are_members = turn.before.is_member(turn.server) and turn.before.is_member(turn.message.sender)
-    if turn.message.term >= turn.before.term and are_members and not turn.is_repeated:
+    if turn.message.term >= turn.before.term and are_members:
         yield Due(turn.after.role == "follower" and turn.sends_to(turn.sender), turn.sender)
 
 
@@ -34,11 +34,10 @@ def follow_the_leader(turn: Turn) -> Iterator[Due]:
     neglect="does not follow and answer its leader, server {peer}, of whose addition it has not heard",
     source="thesis 4.1",
     laws=("follows_its_leader",),
-    is_optional=True,
 )
 def follow_an_unknown_leader(turn: Turn) -> Iterator[Due]:
     """A server follows and answers also a leader that its log does not name yet."""
-    if turn.message.term >= turn.before.term and turn.before.is_unknown(turn.message.sender) and not turn.is_repeated:
+    if turn.message.term >= turn.before.term and turn.before.is_unknown(turn.message.sender):
         yield Due(turn.after.role == "follower" and turn.sends_to(turn.sender), turn.sender)
 
 
@@ -69,7 +68,6 @@ def acknowledge_all_entries(turn: Turn) -> Iterator[Due]:
     "other",
     neglect="becomes leader without telling server {peer}",
     source="Figure 2",
-    is_optional=True,
 )
 def announce_the_election(turn: Turn) -> Iterator[Due]:
     """A new leader sends a message to every member at once."""
@@ -81,7 +79,6 @@ def announce_the_election(turn: Turn) -> Iterator[Due]:
     "other",
     neglect="becomes leader without appending an entry of its term",
     source="section 8",
-    is_optional=True,
 )
 def begin_with_a_no_op(turn: Turn) -> Iterator[Due]:
     """A new leader appends an entry at once, because that commits the entries of earlier terms."""
@@ -97,8 +94,6 @@ def begin_with_a_no_op(turn: Turn) -> Iterator[Due]:
 )
 def back_off(turn: Turn) -> Iterator[Due]:
     """When a follower has rejected the latest entries, the leader continues with earlier ones, or with a snapshot."""
-    if turn.appends:  # a leader may broadcast each new entry, and repair logs at its heartbeats
-        return
     for peer, link in turn.leadership.links.items():
         rejected = link.rejected_after(turn) if peer in turn.replicates_to and not link.has_snapshot else None
         if rejected is not None and rejected > turn.leadership.match_index(turn.after, peer) and turn.stays_leader:
@@ -156,7 +151,6 @@ def tells_waiting_members(turn: Turn) -> Iterator[Due]:
     "propose",
     neglect="does not send a new entry to server {peer}, which has all earlier ones",
     source="section 5.3",
-    is_optional=True,
 )
 def send_entries_at_once(turn: Turn) -> Iterator[Due]:
     """A leader sends a new entry to the members that are up to date, without waiting for a heartbeat."""
@@ -169,7 +163,6 @@ def send_entries_at_once(turn: Turn) -> Iterator[Due]:
     msg.AppendEntriesResponse,
     neglect="does not tell server {peer} its new commit index",
     source="thesis 10.2",
-    is_optional=True,
 )
 def send_commits_at_once(turn: Turn) -> Iterator[Due]:
     """A leader sends a new commit index to the members that are up to date, without waiting for a heartbeat."""
@@ -182,7 +175,6 @@ def send_commits_at_once(turn: Turn) -> Iterator[Due]:
     msg.AppendEntriesResponse,
     neglect="does not tell server {peer} that a membership change is committed",
     source="thesis 4.1",
-    is_optional=True,
 )
 def send_committed_changes_at_once(turn: Turn) -> Iterator[Due]:
     """A leader that commits a membership change tells the members that are up to date, even if other commits wait."""

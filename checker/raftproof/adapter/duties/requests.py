@@ -18,7 +18,7 @@ def gets_write(turn: Turn) -> bool:
     if request is None or request.event.do != "propose" or turn.is_repeated or turn.leadership.transfer:
         return False
     are_members = turn.before.is_voter(turn.server) and turn.before.is_member(request.event.server)
-    return are_members and turn.leadership.has_lease(turn)
+    return are_members and turn.leadership.hears_quorum(turn)
 
 
 def appends_soon(turn: Turn, peer: str | None = None) -> Due:
@@ -43,7 +43,6 @@ def append_writes(turn: Turn) -> Iterator[Due]:
     "propose",
     neglect="does not append a write while earlier ones are in flight",
     source="thesis 10.2.2",
-    is_optional=True,
     waits_for_disk=False,
 )
 def pipeline_writes(turn: Turn) -> Iterator[Due]:
@@ -57,7 +56,6 @@ def pipeline_writes(turn: Turn) -> Iterator[Due]:
     "propose",
     neglect="loses a write: it neither appends, forwards nor refuses it",
     source="thesis 6.2",
-    is_optional=True,
 )
 def append_or_refuse_writes(turn: Turn) -> Iterator[Due]:
     """A server appends a client's write, forwards it, or says that it refuses it."""
@@ -78,7 +76,6 @@ def forwards_request(turn: Turn) -> Iterator[Due]:
     neglect="does not forward a write to its leader, server {peer}",
     source="thesis 6.2",
     laws=("forwards_requests", "remembers_its_leader"),
-    is_optional=True,
 )
 def forward_writes(turn: Turn) -> Iterator[Due]:
     """A follower forwards a client's write to its leader."""
@@ -91,7 +88,6 @@ def forward_writes(turn: Turn) -> Iterator[Due]:
     neglect="leads and is idle, but does not append the write that server {peer} has forwarded",
     source="thesis 6.2",
     laws=("appends_writes",),
-    needs="forward-writes",
 )
 def append_forwarded_writes(turn: Turn) -> Iterator[Due]:
     """An idle leader appends a write that a follower has forwarded in its term."""
@@ -104,22 +100,17 @@ def append_forwarded_writes(turn: Turn) -> Iterator[Due]:
 
 def is_ready(turn: Turn) -> bool:
     """Return whether a leader is idle, has committed an entry of its term, and has no reason to doubt its quorum."""
-    return turn.before.is_idle and turn.leadership.has_committed(turn.before) and turn.leadership.has_lease(turn)
+    return turn.before.is_idle and turn.leadership.has_committed(turn.before) and turn.leadership.hears_quorum(turn)
 
 
 def appends_change(turn: Turn) -> bool:
-    """Return whether a leader appends a change, or has begun to bring a new server up to date (thesis 4.2.1)."""
-    newcomers = filter(turn.before.is_unknown, turn.others)
-    is_appended = turn.after.has_change_in(turn.before.state.last, turn.after.state.last)
-    return is_appended or any(map(turn.sends_to, newcomers))
+    return turn.after.has_change_in(turn.before.state.last, turn.after.state.last)
 
 
 def is_plain_change(turn: Turn) -> bool:
-    """Return whether a membership change is of a simple kind that every library should accept.
+    """Return whether a membership change only adds new servers, promotes learners or removes followers.
 
-    Such a change only adds new servers, promotes learners or removes followers, and a removal leaves at least two
-    voters. Libraries may refuse other changes for their own reasons. For example, a library may refuse to add a server
-    that was once removed, or insist that each new server begins as a learner.
+    A removal must leave at least two voters. If the library has learners, a new server begins as one (thesis 4.2.1).
     """
     event, leader = turn.event, turn.before
     (members,) = leader.configurations
@@ -141,12 +132,11 @@ def is_plain_change(turn: Turn) -> bool:
     neglect="leads and is idle, but does not accept a membership change",
     source="thesis 4.1",
     laws=("appends_changes",),
-    needs="change",
 )
 def accept_a_change(turn: Turn) -> Iterator[Due]:
     """An idle leader whose members are up to date accepts a change that adds, promotes or removes another server."""
     leader, leadership = turn.before, turn.leadership
-    is_busy = leadership.transfer or leadership.is_preparing_change or len(leader.configurations) > 1
+    is_busy = leadership.transfer or len(leader.configurations) > 1
     if is_busy or not (is_ready(turn) and is_plain_change(turn)):
         return
     if all(leadership.match_index(leader, peer) == leader.state.last for peer in leadership.links):
@@ -162,7 +152,6 @@ def accept_a_change(turn: Turn) -> Iterator[Due]:
     neglect="does not forward a read to its leader, server {peer}",
     source="thesis 6.4",
     laws=("forwards_requests",),
-    is_optional=True,
 )
 def forward_reads(turn: Turn) -> Iterator[Due]:
     """A follower asks its leader for the index of a client's read."""
@@ -186,7 +175,6 @@ LOST_READ = f"at server {{peer}} is neither answered nor refused after {READ_ROU
     neglect=f"stays leader, but a read {LOST_READ}",
     source="thesis 6.4",
     laws=("starts_reads", "keeps_reads", "confirms_reads", "answers_reads", "rounds_grow"),
-    needs="read",
 )
 def serve_reads(turn: Turn) -> Iterator[Due]:
     """A read that reaches a leader is answered or refused, if the leader stays in office and a quorum answers it."""
@@ -198,7 +186,6 @@ def serve_reads(turn: Turn) -> Iterator[Due]:
     neglect=f"stays leader, but a read that came before its first commit {LOST_READ}",
     source="thesis 6.4",
     laws=("starts_reads",),
-    is_optional=True,
 )
 def serve_early_reads(turn: Turn) -> Iterator[Due]:
     """A new leader keeps a read until it has committed an entry of its term, or refuses the read."""
@@ -209,7 +196,6 @@ def serve_early_reads(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect=f"stays leader, but a read that was forwarded in an earlier term {LOST_READ}",
     source="thesis 6.4",
-    is_optional=True,
 )
 def serve_late_reads(turn: Turn) -> Iterator[Due]:
     """A leader serves a read that a follower has forwarded to it in an earlier term."""

@@ -19,7 +19,6 @@ def successors_of(turn: Turn) -> list[str]:
     "transfer",
     neglect="does not forward a transfer to its leader, server {peer}",
     source="thesis 6.2",
-    is_optional=True,
 )
 def forward_transfers(turn: Turn) -> Iterator[Due]:
     """A follower forwards the request for a transfer to its leader."""
@@ -32,7 +31,6 @@ def forward_transfers(turn: Turn) -> Iterator[Due]:
     neglect="does not hand over to server {peer}, which has its whole log",
     source=SOURCE,
     laws=("starts_transfers",),
-    needs="transfer",
 )
 def start_a_transfer(turn: Turn) -> Iterator[Due]:
     """An idle leader that is asked for a transfer to a voter with its whole log sends that voter TimeoutNow."""
@@ -48,7 +46,6 @@ def start_a_transfer(turn: Turn) -> Iterator[Due]:
     msg.AppendEntriesResponse,
     neglect="does not hand over to server {peer}, which has caught up during the transfer",
     source=SOURCE,
-    is_optional=True,
 )
 def finish_a_transfer(turn: Turn) -> Iterator[Due]:
     """A leader sends TimeoutNow as soon as the target of its transfer has caught up."""
@@ -65,7 +62,6 @@ def finish_a_transfer(turn: Turn) -> Iterator[Due]:
     "propose",
     neglect="appends a write during its transfer to server {peer}",
     source=SOURCE,
-    is_optional=True,
 )
 def hold_writes_during_a_transfer(turn: Turn) -> Iterator[Due]:
     """A leader appends no writes during a transfer, because the target could otherwise never catch up."""
@@ -79,7 +75,6 @@ def hold_writes_during_a_transfer(turn: Turn) -> Iterator[Due]:
     "propose",
     neglect="still appends no write, although its transfer has timed out",
     source=SOURCE,
-    needs="transfer",
 )
 def give_up_a_transfer(turn: Turn) -> Iterator[Due]:
     """A leader whose transfer has not ended within an election timeout accepts writes again, or steps down."""
@@ -91,7 +86,6 @@ def give_up_a_transfer(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect="hands over to server {peer}, which is no voter",
     source=SOURCE,
-    needs="transfer",
 )
 def transfer_only_to_voters(turn: Turn) -> Iterator[Due]:
     """A leader sends TimeoutNow only to a voter."""
@@ -104,7 +98,6 @@ def transfer_only_to_voters(turn: Turn) -> Iterator[Due]:
     neglect="hands over to server {peer}, although nobody has asked for that",
     source=SOURCE,
     laws=("transfers_on_request",),
-    needs="transfer",
 )
 def transfer_only_on_request(turn: Turn) -> Iterator[Due]:
     """A leader that stays a voter sends TimeoutNow only to the target of a transfer."""
@@ -117,7 +110,6 @@ def transfer_only_on_request(turn: Turn) -> Iterator[Due]:
     neglect="hands over to server {peer}, which lacks some of its entries",
     source=SOURCE,
     laws=("starts_transfers",),
-    needs="transfer",
 )
 def transfer_only_when_ready(turn: Turn) -> Iterator[Due]:
     """A leader sends TimeoutNow only to a server that has its whole log."""
@@ -133,13 +125,12 @@ def transfer_only_when_ready(turn: Turn) -> Iterator[Due]:
     neglect="does not start an election, although its leader, server {peer}, has handed over",
     source=SOURCE,
     laws=("takes_over",),
-    needs="transfer",
 )
 def take_over(turn: Turn) -> Iterator[Due]:
     """A follower that gets TimeoutNow from its leader starts an election at once, without asking for pre-votes."""
     follower = turn.before
-    is_current = turn.message.term == follower.term and turn.sender == turn.memory.leader and not turn.is_repeated
-    if is_current and follower.may_campaign and follower.is_idle and follower.is_voter(turn.message.sender):
+    is_current = turn.message.term == follower.term and turn.sender == turn.memory.leader
+    if is_current and follower.may_campaign and follower.is_voter(turn.message.sender):
         yield Due(turn.after.term > follower.term, turn.sender)
 
 
@@ -148,11 +139,10 @@ def take_over(turn: Turn) -> Iterator[Due]:
     msg.RequestVote,
     neglect="does not vote for server {peer}, to which the leader has handed over",
     source="thesis 4.2.3",
-    needs="transfer",
 )
 def vote_for_a_successor(turn: Turn) -> Iterator[Due]:
     """A voter grants its vote to the target of a transfer, even if it has just heard the old leader."""
     is_successor = turn.delivery.reason == "transfer" and turn.message.term == turn.before.term + 1
     are_voters = turn.before.is_voter(turn.server) and turn.before.is_voter(turn.message.sender)
     if is_successor and are_voters and deserves_vote(turn):
-        yield Due(grants_vote(turn), turn.sender, turn.delivery.at.position)
+        yield Due(grants_vote(turn), turn.sender)

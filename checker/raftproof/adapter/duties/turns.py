@@ -9,9 +9,9 @@ a turn.
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from raftproof.adapter.clocks import duration_of
 from raftproof.adapter.duties.history import (
     FROM_LEADER,
-    VOTE_REQUESTS,
     RunHistory,
     RunTime,
     SentMessage,
@@ -30,14 +30,13 @@ class ObservedTurn:
     """One input to a server, and the effects of that input.
 
     Attributes:
-        at: When the turn began. If the input is a tick, the time includes that tick.
+        at: When the turn began. The time includes the `duration` of the input.
         received: The delivered message.
         is_repeated: Whether that message has been delivered before.
         has_arrived: Whether the input has certainly reached a running library, even if the turn is not clear.
         refused: The clients' requests that the server has refused in this turn.
         replicates_to: The servers to which the server sends entries, a snapshot or a heartbeat.
-        begins_campaign: Whether the server asks for votes or pre-votes, or elects itself.
-        asks_again: Whether the server sends another vote request for a campaign that began earlier.
+        begins_campaign: Whether the server asks for pre-votes, or becomes a candidate in a new term.
         is_heartbeat: Whether a leader's heartbeat timer expires.
     """
 
@@ -54,7 +53,6 @@ class ObservedTurn:
     refused: list[str] = field(default_factory=list)
     replicates_to: set[str] = field(default_factory=set)
     begins_campaign: bool = False
-    asks_again: bool = False
     stays_leader: bool = False
     is_heartbeat: bool = False
 
@@ -62,17 +60,15 @@ class ObservedTurn:
         self.server = self.event.server
         self.sender = self.received.message.sender if self.received else None
         self.input: Input = type(self.received.message) if self.received else self.event.do
+        self.duration = duration_of(self.event.do, self.history.clock)
 
     def add(self, steps: Sequence[msg.TraceStep], after: ReportedServer) -> None:
         """Add the effects of one of the turn's events."""
         self.after = after
         for step in steps:
             self.refused += step.refused
-            if self._continues_campaign(step):
-                self.asks_again = True
-            elif any(isinstance(message, VOTE_REQUESTS) for message in step.sends):
-                self.begins_campaign = True
             for message in step.sends:
+                self.begins_campaign |= isinstance(message, msg.PreVote)
                 self.sends.append(message)
                 if isinstance(message, FROM_LEADER):
                     self.replicates_to.add(message.to)
@@ -80,15 +76,6 @@ class ObservedTurn:
         self.begins_campaign |= new.role != "follower" and new.term > old.term
         self.stays_leader = old.role == new.role == "leader" and old.term == new.term
         self.is_heartbeat = self.input == "heartbeat" or (self.input == "tick" and bool(self.replicates_to))
-
-    def _continues_campaign(self, step: msg.TraceStep) -> bool:
-        """Return whether a library that uses remote calls merely repeats a vote request, or asks the next voter."""
-        history, before = self.history, self.before.state
-        if not history.makes_calls or (step.state.term, step.state.role) != (before.term, before.role):
-            return False
-        asks_one = sum(isinstance(message, VOTE_REQUESTS) for message in step.sends) == 1
-        has_campaigned = history.campaigned[self.server] > history.started[self.server]
-        return asks_one and has_campaigned and (step.failed_call is not None or len(self.others) > 1)
 
     @property
     def delivery(self) -> SentMessage:
@@ -113,43 +100,9 @@ class ObservedTurn:
 
     @property
     def answered_request(self) -> SentMessage | None:
-        """The request that the delivered message answers, unless the server may have given up waiting for it."""
+        """The request of the server's current term that the delivered message answers for the first time."""
         request = self.received.cause if self.received and not self.is_repeated else None
-        if request is None or request.at.position < self.history.timed_out[self.server]:
-            return None
-        return request if request.message.term == self.before.term else None
-
-    @property
-    def is_answer_in_order(self) -> bool:
-        """Whether the delivered message answers the server's only outstanding request to that peer in this term.
-
-        A library that makes remote calls may ignore any other response, or keep it until the earlier calls have ended.
-        """
-        if self.answered_request is None:
-            return False
-        history, peer = self.history, self.message.sender
-        since = history.started[self.server]
-        answered = {sent.cause for sent in history.sent_since(since, peer, self.server) if sent.is_handled}
-        kinds = FROM_LEADER if self.before.role == "leader" else VOTE_REQUESTS
-        unanswered = [
-            sent
-            for sent in history.sent_since(since, self.server, peer)
-            if isinstance(sent.message, kinds) and sent.message.term == self.before.term
-            if sent.at.position < self.at.position and sent not in answered
-        ]
-        return unanswered == [self.answered_request]
-
-    @property
-    def is_answer_overtaken(self) -> bool:
-        """Whether the peer's answer to a later request arrived before this answer.
-
-        In that case, the call that this message answers may have timed out.
-        """
-        request = self.answered_request
-        if request is None:
-            return False
-        answers = self.history.sent_since(request.at.position, self.message.sender, self.server)
-        return any(sent.is_handled and sent.cause and sent.cause.at > request.at for sent in answers)
+        return request if request and request.message.term == self.before.term else None
 
     @property
     def is_elected(self) -> bool:
@@ -173,6 +126,11 @@ class ObservedTurn:
             return [self.request.event.member or ""]
         may_be_forwarded = self.input is msg.Other and not self.delivery.is_explained
         return self.others if may_be_forwarded else []
+
+    def ends_period(self, since_tick: int, ticks: int) -> bool:
+        """Return whether another period of this many ticks, counted from `since_tick`, ends during this turn."""
+        elapsed = self.at.tick - since_tick
+        return elapsed // ticks > (elapsed - self.duration) // ticks
 
     def begins_round_for(self, peer: str) -> bool:
         """Return whether the leader's heartbeat timer for `peer` expires in this turn.

@@ -90,9 +90,6 @@ class ReportedServer(NamedTuple):
     def may_be_voter(self, server: str) -> bool:
         return server in self.possible.possible_voters
 
-    def is_learner(self, server: str) -> bool:
-        return self.is_member(server) and not self.may_be_voter(server)
-
     def is_member(self, server: str) -> bool:
         return server in self.possible.members
 

@@ -23,6 +23,8 @@ HEADING = """\
 # Review each entry, and give its reason. An entry without role, input or message_term accepts more.
 """
 
+TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
+
 REMARKS = {"unsafe": "  # unsafe: the proof needs this guard", "neglected duty": "  # a neglected duty"}
 
 
@@ -50,7 +52,9 @@ class BaselineEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     reason: str = ""
 
     def accepts(self, kind: DeviationKind) -> bool:
-        own = (self.guard, self.role, self.input, self.message_term)
+        # A tick that shows no timer may stand for any, so one entry serves the runs with and without ticks.
+        is_same_timer = "tick" in (self.input, kind.input) and {self.input, kind.input} <= TIME_INPUTS
+        own = (self.guard, self.role, None if is_same_timer else self.input, self.message_term)
         return all(value in (None, other) for value, other in zip(own, kind, strict=True))
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.cluster import AdapterCluster, Checks
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import deviation_kind
 from raftproof.adapter.findings.causes import causes_of
@@ -13,7 +13,7 @@ from raftproof.adapter.findings.patterns import FaultPattern, circumstances_of, 
 from raftproof.adapter.findings.saved import Mark, SavedSchedule, saved_schedule
 from raftproof.adapter.findings.story import StoryStep, story_of
 from raftproof.adapter.protocol import Adapter, StackFrame
-from raftproof.adapter.recovery import FULL_PATIENCE, Standstill
+from raftproof.adapter.recovery import FULL_PATIENCE, GOALS_OF_A_LEADER, Standstill
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.adapter.shrinking import shrunk, without_clocks
 from raftproof.findings.budget import LimitReachedError
@@ -27,7 +27,7 @@ MAX_DETAIL_CHARACTERS = 200
 
 MAX_READABLE_EVENTS = 40
 
-TURNING_POINT = Mark("This is where it goes wrong", "if the faults end before this step, the cluster does not stall")
+TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
 
 
 @dataclass(frozen=True)
@@ -46,6 +46,8 @@ class Reproduction:
         is_repeated: False if the same requests did not show the fault again.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
         turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
+        has_ticks: Whether the library's own timers ran. Otherwise, a liveness violation rests on the judge's timers.
+        promises: The duties that were promised for the run.
         traceback: For a failure, the calls that led to it, the outermost first.
         suspects: The guards of its `pattern`.
     """
@@ -63,6 +65,8 @@ class Reproduction:
     turning_point: int | None = None
     traceback: tuple[StackFrame, ...] = ()
     suspects: frozenset[str] = frozenset()
+    has_ticks: bool = False
+    promises: frozenset[str] = frozenset()
 
     def server_of(self, step: int) -> str:
         return self.saved.steps[step - 1].server
@@ -182,7 +186,10 @@ class ShrinkAttempts:
         try:
             is_guard = self.symptom.deviation and self.symptom.rule not in DUTIES
             needs_guards = is_guard or any(pattern.guards for pattern in self.avoided)
-            run = replay(self.adapter, schedule, "specification" if needs_guards else "properties", self.patience)
+            checks: Checks = "specification" if needs_guards else "properties"
+            run = replay(
+                self.adapter, schedule, checks, self.patience, tests_leader=self.symptom.detail in GOALS_OF_A_LEADER
+            )
         except END_OF_RUN:  # the adapter may not support a smaller cluster
             self.requests += 1
             return None
@@ -228,7 +235,7 @@ def reproduction_of(
         end = next(end for found, end in deviation_symptoms(cluster) if found == symptom)
     else:
         end = run.standstill.loop.stop if run.standstill else len(cluster.executed)
-    story = story_of(cluster, end)
+    story = story_of(cluster, end, run.standstill)
     if symptom.kind == "deviation":  # the request may have further steps
         last = next(step for step in reversed(story) if symptom.rule in (each.guard for each in step.deviations))
         story = story[: story.index(last) + 1]
@@ -255,6 +262,8 @@ def reproduction_of(
         turning_point=turning_point,
         traceback=cluster.traceback if symptom.kind == "panic" else (),
         suspects=pattern_of(run, symptom).guards,
+        has_ticks=cluster.has_ticks,
+        promises=cluster.promises,
     )
 
 
@@ -269,9 +278,9 @@ def suspects_in(
             return step is story[-1] or (deviation.is_unsafe and step.server == story[-1].server)
         if deviation.is_neglect:
             return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
-        # Even a step that is harmless for safety can keep a cluster from recovering.
-        is_in_recovery = standstill is not None and step.request > standstill.start
-        return symptom.kind != "adapter" and (deviation.is_unsafe or (is_in_recovery and neglect is None))
+        if standstill:  # even a step that is harmless for safety can keep a cluster from recovering
+            return step.request > standstill.start and neglect is None
+        return symptom.kind != "adapter" and deviation.is_unsafe
 
     first: dict[str, DeviatingStep] = {}
     for step in story:

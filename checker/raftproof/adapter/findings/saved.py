@@ -75,6 +75,7 @@ class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     trace: tuple[TraceStep, ...]
     spares: tuple[str, ...] = ()
     options: ClusterOptions = NO_OPTIONS
+    promises: tuple[str, ...] = ()
     requests: tuple[dict[str, Any], ...] = ()
     """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
     story: tuple[SavedStep, ...] | None = None
@@ -111,9 +112,8 @@ class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     @property
     def schedule(self) -> Schedule:
         members = tuple(server for server in self.servers if server not in self.spares)
-        return Schedule(
-            ClusterSetup(members, self.spares, self.options, self.seed, self.network), self.events, self.down
-        )
+        setup = ClusterSetup(members, self.spares, self.options, self.seed, self.network, self.promises)
+        return Schedule(setup, self.events, self.down)
 
 
 def saved_schedule(
@@ -140,6 +140,7 @@ def saved_schedule(
         trace=tuple(step.reported for step in story if step.reported),
         spares=setup.spares,
         options=setup.options,
+        promises=setup.promises,
         requests=tuple(cluster.requests[:requests]),
         story=tuple(steps),
         down=standstill.down if standstill else None,

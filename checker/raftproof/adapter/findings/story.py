@@ -1,7 +1,8 @@
 """The *story* of a run: its steps as all reports number them.
 
 Each step that the adapter has reported is a step of the story, except the first start of each server. So is each
-request without a reported step, such as a crash, because a reader must see it. Only idle ticks are left out.
+request without a reported step, such as a crash, because a reader must see it. Only idle ticks are left out, and the
+idle heartbeat intervals of a recovery.
 """
 
 from collections import Counter
@@ -10,6 +11,7 @@ from itertools import count
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import NEW_SERVER, AdapterCluster, Executed
+from raftproof.adapter.recovery import Standstill
 from raftproof.judgement import Deviation
 from raftproof.oracle.steps import InstallSnapshot, Message, TracedEntry, TraceState, TraceStep
 
@@ -70,7 +72,7 @@ def logs_after(steps: Iterable[TraceStep]) -> Iterator[Log]:
         yield log
 
 
-def story_of(cluster: AdapterCluster, requests: int) -> list[StoryStep]:
+def story_of(cluster: AdapterCluster, requests: int, standstill: Standstill | None = None) -> list[StoryStep]:
     """Return the story of the first requests of a run. It begins with the steps that have the number 0."""
     story: list[StoryStep] = []
     reported = enumerate(zip(cluster.steps, logs_after(cluster.steps), strict=True))
@@ -78,6 +80,7 @@ def story_of(cluster: AdapterCluster, requests: int) -> list[StoryStep]:
     logs: dict[str, Log] = {}
     idle_ticks: Counter[str] = Counter()
     numbers = count(1)
+    cause = standstill.cause if standstill else None
 
     def add(request: int, executed: Executed, step: TraceStep | None, log: Log, guards: Sequence[Deviation]) -> None:
         server = step.server if step else executed.event.server
@@ -92,9 +95,14 @@ def story_of(cluster: AdapterCluster, requests: int) -> list[StoryStep]:
             position, (step, log) = next(reported)
             add(request, executed, step, log, cluster.step_deviations.get(position, ()))
         neglects = [deviation for deviation in executed.deviations if deviation.is_neglect]
+        if cause and cause.position + 1 == request and not cause.is_promised:
+            neglects.append(cluster.deviation_of(cause))
         if not executed.steps:
+            is_in_recovery = standstill is not None and request > standstill.start
             if executed.event.do == "tick" and not neglects and request < requests:
                 idle_ticks[server] += 1
+                continue
+            if executed.event.do == "heartbeat" and is_in_recovery and not neglects:
                 continue
             add(request, executed, None, logs[server], ())
         story[-1] = story[-1]._replace(deviations=[*story[-1].deviations, *neglects])

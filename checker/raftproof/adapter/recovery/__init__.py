@@ -4,11 +4,12 @@ A *recovery* begins in any state. All messages in flight are lost, some servers 
 then on the schedule is fair. A recovery that does not reach its goals in far more rounds than a correct library needs
 is a liveness violation, called a *standstill* in the code.
 
-`quorums` decides who must recover, `goals` defines what they must achieve, `fairness` and `ticking` deliver the
-messages and fire the timers, `neglects` finds the neglected duty behind a failure, and `run` combines them.
+`quorums` decides who must recover, `goals` defines what they must achieve, and `stability` which leader must stay in
+office. `fairness` delivers the messages and lets time pass, `neglects` suggests a cause, and `run` combines them.
 """
 
 from raftproof.adapter.recovery.fairness import NEEDED_REQUESTS
+from raftproof.adapter.recovery.goals import GOALS_OF_A_LEADER
 from raftproof.adapter.recovery.quorums import (
     find_blocked_set,
     last_position,
@@ -17,10 +18,12 @@ from raftproof.adapter.recovery.quorums import (
     must_recover,
     removed_servers,
 )
-from raftproof.adapter.recovery.run import FULL_PATIENCE, Standstill, recover
+from raftproof.adapter.recovery.run import FULL_PATIENCE, LEADER_TEST_CHANCE, Standstill, recover
 
 __all__ = [
     "FULL_PATIENCE",
+    "GOALS_OF_A_LEADER",
+    "LEADER_TEST_CHANCE",
     "NEEDED_REQUESTS",
     "Standstill",
     "find_blocked_set",

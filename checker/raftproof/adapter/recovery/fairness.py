@@ -1,14 +1,12 @@
 """The fair schedule of a recovery.
 
 The schedule consists of rounds. In each round, all messages between live servers arrive in order, all their writes
-complete, their state machines catch up, and timers fire.
-
-A new election hides almost any bug in a leader, at the price of an outage. For that reason, the schedule never deposes
-an *established* leader (see `is_established`): that leader must reach the goals itself.
+complete, their state machines catch up, and the same time passes on all their clocks.
 """
 
+import math
 from abc import ABC, abstractmethod
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import count
 
@@ -19,7 +17,6 @@ from raftproof.adapter.duties.history import FROM_LEADER
 from raftproof.adapter.recovery.quorums import (
     is_established,
     last_position,
-    lasting_voters,
     may_be_transferring,
     must_recover,
     once_removed_servers,
@@ -29,11 +26,6 @@ from raftproof.adapter.schedules.macro_steps import QUIET_DELIVERIES, complete, 
 from raftproof.oracle import steps as msg
 
 NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
-
-FIRST_QUIET_ROUNDS = 3
-MAX_QUIET_ROUNDS = 24
-"""The slow timers (all but a leader's heartbeat) first fire after FIRST_QUIET_ROUNDS rounds without a change. The wait
-doubles up to MAX_QUIET_ROUNDS, so that a leader can make progress even if some server keeps disturbing it."""
 
 MAX_IGNORED_MESSAGES = 6
 """A server that was once removed counts as shut down after it has ignored this many messages in a row."""
@@ -49,7 +41,7 @@ class FairSchedule(ABC):
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
         backlog: The number of extra deliveries that were needed for the messages that stalled disks had held back.
-        slow_timer_rounds: The number of rounds after which every timer of the library has expired by itself.
+        timeout_rounds: The number of rounds in the longest election timeout.
     """
 
     needed_requests: tuple[str, ...]
@@ -59,13 +51,13 @@ class FairSchedule(ABC):
         self.down = down
         self.live: list[str] = []
         self.backlog = 0
-        self.slow_timer_rounds = 0
+        self.timeout_rounds = math.ceil(cluster.clock.max_election_ticks / cluster.clock.heartbeat_ticks)
         self._may_have_backlog = cluster.has_pending_writes
         self._ignored_messages = dict.fromkeys(cluster.servers, 0)
 
     @abstractmethod
-    def run_round(self, is_late: bool) -> bool:
-        """Run one round; return False if an established leader was lost. `is_late` is true after half the rounds."""
+    def run_round(self) -> None:
+        """Let one heartbeat interval pass or, without a leader, up to an election timeout."""
 
     def end_faults(self) -> None:
         cluster = self.cluster
@@ -96,16 +88,6 @@ class FairSchedule(ABC):
     def established_leader(self) -> str | None:
         return next((leader for leader in self.leaders() if is_established(self.cluster, leader, self.live)), None)
 
-    def neglected_voters(self, since: int) -> list[str]:
-        """Return the live voters to which an established leader has sent nothing since event number `since`."""
-        leader = self.established_leader()
-        if leader is None:
-            return []
-        messages = self.cluster.messages
-        voters = lasting_voters(self.cluster, leader) - {leader}
-        latest = {server: messages.latest.get((leader, server)) for server in self.live if server in voters}
-        return [server for server, sent in latest.items() if sent is None or messages.origin_of(sent).source < since]
-
     def deliver_all(self) -> None:
         messages = self.cluster.messages
         for message in list(messages.waiting):
@@ -134,19 +116,38 @@ class FairSchedule(ABC):
             complete(deliver_until_quiet(self.cluster, self.live, self._deliver))
         self.backlog = len(messages.delivered) - delivered
 
-    @abstractmethod
     def _deliver(self, message: msg.Message) -> None:
-        """Deliver a message. A subclass may also record that the receiver has heard the sender."""
+        self.cluster.deliver(message)
+
+
+class RunningTimers(FairSchedule):
+    """Sends ticks to all servers alike, so that the library's own timers expire."""
+
+    needed_requests = ("tick", "propose")
+
+    def end_faults(self) -> None:
+        super().end_faults()
+        for server in self.down:  # a server that stayed up would need ticks, to keep up with the other clocks
+            self.cluster.execute_at("crash", server)
+
+    def run_round(self) -> None:
+        cluster = self.cluster
+        self.deliver_all()
+        has_leader = bool(self.leaders())
+        for _ in range(cluster.clock.heartbeat_ticks if has_leader else cluster.clock.max_election_ticks):
+            for server in list(cluster.clocks.order):
+                if cluster.execute_at("tick", server) and cluster.executed[-1].steps:
+                    self.deliver_all()
+            if not has_leader and self.leaders():
+                return
 
 
 class FiredTimers(FairSchedule):
-    """Fires the timers with the requests "heartbeat", "timeout" and "check_quorum".
+    """Gives each live server one "heartbeat" per round, and keeps the election timers on the library's behalf.
 
-    - Each leader has a heartbeat timeout in each round, even a leader of an old term.
-    - Without a leader, the servers take turns to have election timeouts, and sometimes all time out at once. The turns
-      get longer, because a server may need several timeouts in a row to win.
-    - After some rounds without a change, all other timers fire. A follower's election timer does not fire while the
-      messages of a leader reset it (Figure 2), or while an established leader fails to send such messages.
+    As in Figure 2, the messages of its leader reset a follower's timer. The library's real timeout is unknown, so a
+    server's timeout doubles whenever it expires, and a slow leader gets enough time in the end. Without a leader, the
+    servers take turns to time out.
     """
 
     needed_requests = NEEDED_REQUESTS
@@ -154,70 +155,55 @@ class FiredTimers(FairSchedule):
     def __init__(self, cluster: AdapterCluster, down: tuple[str, ...]) -> None:
         super().__init__(cluster, down)
         self._turns = self._election_turns()
-        self._quiet_rounds = 0
-        self._period = FIRST_QUIET_ROUNDS
-        self._period_start = cluster.next_number
+        self._timeouts = dict.fromkeys(cluster.servers, self.timeout_rounds)
+        self._elapsed: Counter[str] = Counter()
         self._heard: dict[str, set[str]] = defaultdict(set)
-        """For each server, the leaders (or, for a leader, the followers) heard since the slow timers last fired."""
+        """For each server, the leaders (or, for a leader, the followers) heard since its timer last expired."""
 
-    def run_round(self, is_late: bool) -> bool:
-        cluster = self.cluster
-        changes = cluster.changes
+    def run_round(self) -> None:
         self.deliver_all()
-        leaders = self.leaders()
-        for leader in leaders:
-            cluster.execute_at("heartbeat", leader)
-        if not leaders:
+        if not self.leaders():
             self._heard.clear()
+            self._elapsed.clear()
             for server in next(self._turns):
-                cluster.execute_at("timeout", server)
+                self.cluster.execute_at("timeout", server)
+            self.deliver_all()
+        for server in self.live:
+            self._elapsed[server] += 1
+            self.cluster.execute_at("heartbeat", server)
         self.deliver_all()
-        self._quiet_rounds = self._quiet_rounds + 1 if cluster.changes == changes else 0
-        if self._quiet_rounds < self._period:
-            return True
-        self._quiet_rounds = 0
-        self._period = min(2 * self._period, MAX_QUIET_ROUNDS)
-        keeps_leader = all(self._fire_slow_timers(server, is_late) for server in self.live)
-        self._heard.clear()
-        self._period_start = cluster.next_number
-        return keeps_leader
+        for server in self.live:
+            if self._elapsed[server] >= self._timeouts[server]:
+                self._expire(server)
 
     def _election_turns(self) -> Iterator[Sequence[str]]:
         """Yield, for each round without a leader, the servers whose election timers fire in that round.
 
-        First each server times out once, starting with the most up-to-date log, and then all time out together. Next,
-        each server times out twice in a row, and so on.
+        First each server times out once, starting with the most up-to-date log, and then all time out together. In
+        later passes, a server times out several times in a row, and then gets more and more time to collect its votes.
         """
         logs = self.cluster.logs
         for turns in count(1):
             for server in sorted(self.live, key=lambda server: last_position(logs[server]), reverse=True):
                 yield from ([server] for _ in range(turns) if server in self.live)
+                yield from [()] * (turns - 1)
             yield self.live
 
-    def _fire_slow_timers(self, server: str, is_late: bool) -> bool:
-        """Fire a server's slow timers. Return False if that deposed an established leader, which would hide its bugs.
-
-        To fire a leader's "timeout", many adapters let a whole election timeout pass without messages, so the leader
-        concludes that it has lost its quorum. An established leader therefore gets a "timeout" only to give up a
-        transfer, or as a last resort.
-        """
+    def _expire(self, server: str) -> None:
+        """Let a server's election timer expire. A working leader needs that only to give up a transfer."""
         cluster = self.cluster
         state = cluster.states[server]
-        if state.role != "leader":
-            cluster.execute_at("heartbeat", server)
-            if not self._heard[server] and server not in self.neglected_voters(self._period_start):
-                cluster.execute_at("timeout", server)
-        elif server != self.established_leader() and not self._hears_quorum(server):
+        is_working_leader = state.role == "leader" and (
+            server == self.established_leader() or self._hears_quorum(server)
+        )
+        self._heard[server].clear()
+        self._elapsed[server] = 0
+        self._timeouts[server] *= 2
+        if state.role == "leader" and not is_working_leader:
             cluster.execute_at("check_quorum", server)
+        if not is_working_leader or may_be_transferring(cluster, state.term):
             cluster.execute_at("timeout", server)
-        elif may_be_transferring(cluster, state.term):
-            cluster.execute_at("timeout", server)
-        elif is_late:
-            cluster.execute_at("timeout", server)
-            if cluster.states[server].role != "leader" and server in lasting_voters(cluster, server):
-                return False
-        self.deliver_all()
-        return True
+            self.deliver_all()
 
     def _hears_quorum(self, leader: str) -> bool:
         configuration = self.cluster.configurations(self.cluster.logs[leader])[-1]
@@ -235,8 +221,17 @@ class FiredTimers(FairSchedule):
         after = cluster.states[receiver]
         if leads != (after.role == "leader"):
             self._heard[receiver].clear()
-        if message.term == after.term and (isinstance(message, FROM_LEADER) or (leads and not is_vote_request)):
-            self._heard[receiver].add(message.sender)
+            self._elapsed[receiver] = 0
+        if message.term == after.term and not is_vote_request:
+            if leads:
+                self._heard[receiver].add(message.sender)
+            elif after.role == "follower" and cluster.states[message.sender].role == "leader":
+                self._heard[receiver].add(message.sender)
+                self._elapsed[receiver] = 0
+
+
+def fair_schedule(cluster: AdapterCluster, down: tuple[str, ...]) -> FairSchedule:
+    return (RunningTimers if cluster.has_ticks else FiredTimers)(cluster, down)
 
 
 def tells_hearing(cluster: AdapterCluster) -> bool:

@@ -3,11 +3,13 @@
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from raftproof.adapter.duties.monitor import Neglect
 from raftproof.adapter.recovery.fairness import FairSchedule, tells_hearing
 from raftproof.adapter.recovery.quorums import last_position, members_of, once_removed_servers
 
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
+
+GOALS_OF_A_LEADER: tuple[Goal, ...] = ("stability", "change", "transfer")
+"""These goals take long, and are tested only in some recoveries, after all the others have been reached."""
 
 PROBLEMS: dict[Goal, str] = {
     "election": "no leader is elected",
@@ -16,18 +18,17 @@ PROBLEMS: dict[Goal, str] = {
     "apply": "server {} does not apply a committed write",
     "joint consensus": "the leader {} does not leave joint consensus",
     "read": "server {} answers no read",
-    "stability": "the leader {} does not keep its followers",
+    "stability": "the leader {} does not stay in office",
     "change": "the leader {} accepts no membership change",
     "transfer": "server {} campaigns at the request of its leader, but is not elected",
 }
 
 
 class UnmetGoal(NamedTuple):
-    """A goal of a recovery, the server that has not reached it, and the neglected duty that explains why."""
+    """A goal of a recovery, and the server that has not reached it."""
 
     goal: Goal
     server: str = ""
-    cause: Neglect | None = None
 
 
 class PendingWrite(NamedTuple):
@@ -75,6 +76,7 @@ class RecoveryGoals:
         states = cluster.states
         if self._write is None or self._write.term != states[leader].term:
             self._write = PendingWrite(states[leader].term, states[leader].last + 1)
+            self._readers = None
         while any(entry.configuration for entry in cluster.logs[leader][self._write.at - 1 : self._write.at]):
             self._write = self._write._replace(at=self._write.at + 1)  # the leader's own entry is not the write
         index = self._write.at
@@ -128,7 +130,7 @@ class RecoveryGoals:
 
 
 def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
-    """Return the fields of a final request to a recovered leader, to test a duty that the goals do not exercise.
+    """Return the fields of a final request to a recovered leader, to test a feature that the goals do not exercise.
 
     Earlier membership changes may have left the leader blocked, so if the run has requested any, the final request is a
     harmless change. Otherwise, if followers ignore candidates while they hear a leader, the request is a leadership

@@ -1,4 +1,4 @@
-"""Find the neglected duty that caused a liveness violation or a needless election during a recovery."""
+"""Find the neglected duty that may explain a liveness violation. The verdict does not depend on it."""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -34,56 +34,32 @@ NEEDED_DUTIES: Mapping[Goal, Sequence[Duty]] = {
     "commit": (requests.append_writes, transfers.give_up_a_transfer, replication.commit_in_time, *TO_CATCH_UP),
     "catch-up": (elections.adopt_a_newer_term, elections.answer_an_old_leader, *TO_CATCH_UP),
     "read": (requests.serve_reads,),
+    "stability": (
+        timers.keep_leading,
+        timers.send_heartbeats,
+        timers.wait_after_a_heartbeat,
+        elections.campaign_for_a_reason,
+    ),
+    "change": (requests.accept_a_change,),
+    "transfer": (transfers.take_over, transfers.vote_for_a_successor),
 }
 """For each goal, the duties whose neglect can keep a cluster from reaching it, the most specific first."""
 
-GOALS_OF_A_LEADER: Mapping[Duty, Goal] = {timers.send_heartbeats: "stability", requests.accept_a_change: "change"}
-"""The duties that an idle leader may always neglect. Neglect is a violation only if re-electing the leader ends it.
-
-For example, a library with an external failure detector needs no heartbeats.
-"""
+DUTIES_OF_A_RECOVERY = {duty for duties in NEEDED_DUTIES.values() for duty in duties}
 
 
-def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], start: int) -> Neglect | None:
-    """Return the neglected duty that explains why the recovery that began at position `start` missed a goal, or None.
+def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], events: range) -> Neglect | None:
+    """Return the neglect among some `events` that best explains a missed goal, or None.
 
-    The neglect must involve only live servers, including the server that missed the goal. It must also occur during the
-    recovery, or in the last event before the recovery.
+    The neglect must involve only live servers, including the server that missed the goal. A promised duty is preferred,
+    because the library may neglect the others by design.
     """
+    duties = NEEDED_DUTIES.get(unmet.goal, ())
 
     def is_relevant(neglect: Neglect) -> bool:
         concerned = {neglect.event.server, neglect.peer or neglect.event.server}
-        is_recent = neglect.position >= start - 1
-        return is_recent and concerned <= set(live) and (not unmet.server or unmet.server in concerned)
+        is_involved = concerned <= set(live) and (not unmet.server or unmet.server in concerned)
+        return neglect.duty in duties and neglect.position in events and is_involved
 
-    relevant = list(filter(is_relevant, cluster.duties.neglects))
-    duties = NEEDED_DUTIES.get(unmet.goal, ())
-    return next((neglect for duty in duties for neglect in relevant if neglect.duty is duty), None)
-
-
-def find_disturbance(cluster: AdapterCluster, start: int) -> tuple[UnmetGoal, int] | None:
-    """Find the first neglected duty that deposed a working leader, cost it a follower, or made its transfer fail.
-
-    Returns the unmet goal and the position after the disturbance, or None. Without this check, the next leader would
-    meet all goals and hide the bug. The faults before position `start` may have left any timer about to expire, so a
-    neglect counts only if it depends on events of the recovery alone.
-    """
-    executed = cluster.executed
-    for neglect in cluster.duties.neglects:
-        server, peer = neglect.event.server, neglect.peer or ""
-        if neglect.since < start:
-            continue
-        if neglect.duty is timers.keep_leading:
-            return UnmetGoal("stability", server, neglect), neglect.position + 1
-        if neglect.duty is timers.wait_after_a_heartbeat:
-            return UnmetGoal("stability", peer, neglect), neglect.position + 1
-        if neglect.duty is timers.send_heartbeats:
-            for position in range(neglect.position, len(executed)):
-                if executed[position].event.server == peer and executed[position].fired_timer == "timeout":
-                    return UnmetGoal("stability", server, neglect), position + 1
-        successor = {transfers.take_over: server, transfers.vote_for_a_successor: peer}.get(neglect.duty)
-        # A transfer from before the recovery may fail, for example because it needs a server that is down.
-        is_own = successor and any(each.event.do == "transfer" for each in executed[start : neglect.position])
-        if successor and is_own and cluster.states[successor].role in ("candidate", "pre-candidate"):
-            return UnmetGoal("transfer", successor, neglect), len(executed)
-    return None
+    relevant = filter(is_relevant, cluster.duties.neglects)
+    return min(relevant, key=lambda neglect: (not neglect.is_promised, duties.index(neglect.duty)), default=None)

@@ -12,6 +12,7 @@ Each stage checks that it has reached its situation, and raises InconclusiveErro
 library evades the schedule.
 """
 
+from raftproof.adapter.schedules.macro_steps import pass_interval
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import AppendEntries, Fetch, Message, acknowledged_index
@@ -83,7 +84,21 @@ def replicate_old_entries(cluster: ScriptedCluster) -> None:
 
     for _ in range(ROUNDS):
         cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
-        cluster.ask("heartbeat", "1")
+        is_acknowledged = acknowledging_followers(cluster) >= set(FOLLOWERS)
+        pass_interval(cluster, "1", FOLLOWERS)
+        if is_acknowledged:  # more heartbeats would go unanswered, and a leader that checks its quorum would step down
+            return
+
+
+def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
+    """Return the servers whose acknowledgement of some entry has reached server 1 in its current term."""
+    received = (step.message for step in cluster.steps if step.server == "1" and step.message)
+    return {
+        message.sender
+        for message in received
+        if message.term == cluster.states["1"].term
+        if acknowledged_index(message) or (isinstance(message, Fetch) and message.last_index)
+    }
 
 
 def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
@@ -91,13 +106,7 @@ def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
     term = cluster.leaders().get("1")
     if term is None:
         raise InconclusiveError("server 1 steps down while it replicates its old entries")
-    acknowledged_by = set()
-    for step in cluster.steps:
-        message = step.message
-        if message is None or message.to != "1" or message.term != term:
-            continue
-        if acknowledged_index(message) or (isinstance(message, Fetch) and message.last_index):
-            acknowledged_by.add(message.sender)
+    acknowledged_by = acknowledging_followers(cluster)
     for follower in FOLLOWERS:
         if any(entry.term == term for entry in cluster.logs[follower]):
             raise InconclusiveError(f"server {follower} gets an entry of the new term without an AppendEntries for it")

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind
-from raftproof.oracle.steps import Message, TracedEntry
+from raftproof.oracle.steps import Fetch, Message, TracedEntry
 
 ELECTION_ATTEMPTS = 4
 """One timeout may not be enough: the server may first have to step down, or learn the current term."""
@@ -125,6 +125,15 @@ def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str
     return [server for server in others if cluster.states[server].role == "follower"]
 
 
+def pass_interval(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> None:
+    """Let a heartbeat interval pass for a leader. Followers that fetch need the time too, to repeat a lost request."""
+    cluster.execute_at("heartbeat", leader)
+    if any(isinstance(message, Fetch) for message in cluster.messages.sent):
+        for server in group:
+            if server != leader and server not in cluster.crashed:
+                cluster.execute_at("heartbeat", server)
+
+
 def replicate(
     cluster: AdapterCluster, leader: str, group: Sequence[str], patience: int = QUIET_HEARTBEATS
 ) -> Iterator[None]:
@@ -141,7 +150,7 @@ def replicate(
     quiet_heartbeats = 0
     for heartbeats in range(MAX_HEARTBEATS + 1):
         if heartbeats:
-            cluster.execute_at("heartbeat", leader)
+            pass_interval(cluster, leader, group)
             quiet_heartbeats += 1
         for _ in deliver_until_quiet(cluster, group):
             if (now := visible()) != seen:

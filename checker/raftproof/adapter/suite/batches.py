@@ -13,12 +13,21 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.findings.reproductions import shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
-from raftproof.adapter.recovery import find_blocked_set, live_sets, recover
+from raftproof.adapter.recovery import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
+from raftproof.adapter.schedules.features import failed_trials
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.escalation import recover_after_deviations, search_after_unsafe_deviations
-from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, ProbePart, ScriptPart, ShrinkingPart, TapePart
+from raftproof.adapter.suite.parts import (
+    SCRIPTS,
+    ExplorationPart,
+    FeaturePart,
+    ProbePart,
+    ScriptPart,
+    ShrinkingPart,
+    TapePart,
+)
 from raftproof.adapter.suite.results import BatchResult, SuiteBatch
 from raftproof.adapter.suite.tape_search import TapeSearch
 from raftproof.adapter.tapes.features import FAMILIES, RELATIONS, RunFeatures
@@ -69,6 +78,9 @@ class BatchRunner:
                 self._run_script(part)
             case ProbePart():
                 self._run_probes(part)
+            case FeaturePart():
+                for schedule in failed_trials(self._adapter, part.setup, part.capabilities.can, part.features):
+                    self._runs.add(replay(self._adapter, schedule))
             case TapePart():
                 TapeSearch(self._runs, part).run()
             case ExplorationPart():
@@ -121,7 +133,7 @@ class BatchRunner:
             standstill = None
             with suppress(*END_OF_RUN):
                 probe.run(cluster)
-                standstill = recover(cluster, (), runs.patience, tests_leader=not options.ticks)
+                standstill = recover(cluster, (), runs.patience, tests_leader=rng.chance(LEADER_TEST_CHANCE))
             self.result.recoveries += 1
             self.result.cluster_sizes.add(probe.members)
             runs.add_run(FinishedRun(cluster, standstill))

@@ -12,6 +12,7 @@ from raftproof.adapter.findings.patterns import circumstances_of, pattern_of
 from raftproof.adapter.findings.reproductions import deviation_symptoms, reproduction_of, violation_symptom
 from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.recovery import FULL_PATIENCE, live_sets
+from raftproof.adapter.recovery.neglects import DUTIES_OF_A_RECOVERY
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.results import BatchResult, SuiteBatch
@@ -54,6 +55,7 @@ class RunCollector:
         patience: The patience of recoveries. One that fails is long, so once a standstill is known, only a standstill
             that looks new is repeated with the full patience.
         after_deviations: The recoveries that test whether the deviations so far can stop the cluster.
+        after_notes: Likewise, the recoveries for each neglected duty that is not promised.
         unsafe_starts: The simplest schedule and its rank, for each unsafe guard and the members with which it was
             false.
         harmful_guards: The guards that were false in a run with a safety violation.
@@ -69,6 +71,7 @@ class RunCollector:
         self.after_deviations: list[Schedule] = []
         self.unsafe_starts: dict[tuple[str, str, Hashable], tuple[tuple[int, int], Schedule]] = {}
         self.harmful_guards: set[str] = set()
+        self.after_notes: dict[str, list[Schedule]] = {}
         self.has_violation = False
         self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
         """For each signature, the shortest run, and the length of its schedule."""
@@ -143,6 +146,7 @@ class RunCollector:
         result.promises |= cluster.promises
         result.steps += cluster.validator.checked
         result.queue_steps += cluster.validator.queue_steps
+        self._note_unpromised(cluster)
         unsafe: set[str] = set()
         for symptom, length in deviation_symptoms(cluster):
             assert symptom.deviation is not None
@@ -156,6 +160,13 @@ class RunCollector:
             if result.examples[symptom.rule].is_unsafe:
                 unsafe.add(symptom.rule)
                 self.add_unsafe_start(symptom.rule, unsafe, cluster, length)
+
+    def _note_unpromised(self, cluster: AdapterCluster) -> None:
+        """Keep the first neglect of each duty that is not promised, but that a recovery may need."""
+        for neglect in cluster.duties.neglects:
+            name = neglect.duty.name
+            if not neglect.is_promised and neglect.duty in DUTIES_OF_A_RECOVERY and name not in self.after_notes:
+                self.after_notes[name] = recoveries_after(cluster, neglect.position + 1, name)
 
     def add_unsafe_start(self, guard: str, unsafe: set[str], cluster: AdapterCluster, length: int) -> None:
         """Keep a run up to an unsafe deviation, unless it has all ingredients of a known violation of that guard."""

@@ -32,7 +32,9 @@ MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 def recover_after_deviations(runs: RunCollector) -> None:
     budget = runs.result.cost + max(MIN_RECOVERY_REQUESTS, RECOVERY_SHARE * runs.batch.requests)
-    for schedule in list(runs.after_deviations):
+    # A rare neglect is more likely to be a bug than one that is part of the library's design.
+    rarest = sorted(runs.after_notes, key=lambda duty: runs.result.duties[duty, False, False])
+    for schedule in [*runs.after_deviations, *(schedule for duty in rarest for schedule in runs.after_notes[duty])]:
         if not runs.may_go_on(budget):
             return
         runs.result.recoveries += 1

@@ -12,6 +12,7 @@ from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
+from raftproof.adapter.schedules.features import Feature
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.tapes.generator import TapeGenerator
@@ -108,6 +109,17 @@ class ProbePart(NamedTuple):
         return "probes"
 
 
+class FeaturePart(NamedTuple):
+    """The trials of declared features that may have no effect."""
+
+    features: tuple[Feature, ...]
+    setup: ClusterSetup
+    capabilities: Capabilities
+
+    def __str__(self) -> str:
+        return "a trial of a declared feature, which had no effect"
+
+
 class TapePart(NamedTuple):
     """Random tapes, with or without ticks as `setup` says. With `members`, all clusters begin with that many."""
 
@@ -144,7 +156,7 @@ class ShrinkingPart(NamedTuple):
         return "shrinking"
 
 
-SuitePart = ScriptPart | ProbePart | TapePart | ExplorationPart | ShrinkingPart
+SuitePart = ScriptPart | ProbePart | FeaturePart | TapePart | ExplorationPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:

@@ -64,7 +64,7 @@ class BatchResult:
         doubts: For each suspicion that is no false alarm but could not be repeated, the words for the report.
         queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
-        promises: The optional duties that the adapter has promised in any run.
+        promises: The duties that the adapter has promised in any run.
         faults: For each signature that is still wanted, the shortest run.
         chosen: The signatures whose runs in `faults` have been chosen for shrinking.
         shrunk: The result of a `ShrinkingPart`.

@@ -16,17 +16,20 @@ from typing import Literal, get_args
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
+from raftproof.adapter.duties.monitor import DutyCounts
 from raftproof.adapter.explore.search import OUT_OF_TIME
 from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
+from raftproof.adapter.schedules.features import doubtful_features
 from raftproof.adapter.self_check import QuestionResult, check_adapter
 from raftproof.adapter.suite.batches import BatchRunner
 from raftproof.adapter.suite.collecting import MAX_SHRUNK_ALIKE
 from raftproof.adapter.suite.parts import (
     ExplorationPart,
+    FeaturePart,
     ProbePart,
     ShrinkingPart,
     SuitePart,
@@ -280,9 +283,12 @@ class AdapterSuite:
             # Explorations take longest, so they begin a round. The first round is for shallow bugs.
             parts += [*(self._next_explorations() if number or not sampled else ()), *sampled]
             if not parts:
-                return
+                break
             yield parts
             parts = []
+        duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
+        if features := doubtful_features(self.capabilities.can, duty_counts):
+            yield [(FeaturePart(features, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
 
     def _sampling(self, round_number: int) -> Iterator[tuple[SuitePart, int]]:
         """Yield the batches of tapes for a round."""

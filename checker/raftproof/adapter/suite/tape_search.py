@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import UnsupportedSetupError
-from raftproof.adapter.recovery import FULL_PATIENCE, recover
+from raftproof.adapter.recovery import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
 from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.parts import TapePart
@@ -40,9 +40,6 @@ SUSPICION_SHARE = 0.5
 
 RARE_HITS = 10
 """A state that tapes have reached this often gets a recovery of its own half of the time."""
-
-LEADER_TEST_CHANCE = 0.4
-"""The share of the recoveries that go on to test the idle leader, which takes about as long as the recovery itself."""
 
 EXAGGERATIONS = 40
 EXAGGERATION_SHARE = 0.2

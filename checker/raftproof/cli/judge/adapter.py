@@ -28,6 +28,7 @@ from raftproof.imports import interpreter_command
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.rules import variant_name, variant_options
 from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.duties import promises_text
 from raftproof.wording import counted
 
 REFERENCE_ADAPTER = "raftproof.adapter.reference"
@@ -67,6 +68,9 @@ WRITE_BASELINE = JUDGING.option(
     "Add this run's deviations from the specification to FILE. Review the file, and then pass it to --baseline.",
     "--write-baseline",
 )
+PRINT_PROMISES = JUDGING.flag(
+    "Print the duties that the library has always met, to paste into the adapter's promises.", "--print-promises"
+)
 SAVE = o.OUTPUT.option(
     "DIR", "Save an HTML report here, a file to replay each finding, and a corpus from which the next run continues."
 )
@@ -103,6 +107,7 @@ def adapter(
     baseline: Annotated[Path | None, BASELINE] = None,
     new_baseline: Annotated[Path | None, WRITE_BASELINE] = None,
     allow: AllowOption = None,
+    print_promises: Annotated[bool, PRINT_PROMISES] = False,
     network: NetworkOption = None,
     save: Annotated[Path | None, SAVE] = None,
     json: o.JsonOption = None,
@@ -143,7 +148,7 @@ def adapter(
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: Ctrl-C, a limit, a failed self-check, or a requested test that could not run
       4  vacuous: with your bounds, a required situation (such as an election) never occurred
-      5  deviates: some steps are not in the specification, but no property is violated
+      5  deviates: a step breaks the specification or a promised duty, but no property is violated
 
     Examples:
       raftproof judge adapter ./adapter --fail-fast
@@ -183,6 +188,8 @@ def adapter(
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
                 **(corpus_arguments(save / CORPUS_NAME) if save else {}),
             )
+    if print_promises:
+        print_text(promises_text(judgement) + "\n", json)
     return finish(judgement, save, json, junit, verbose, new_baseline)
 
 

@@ -38,6 +38,12 @@ MAX_SHOWN_KINDS = 4
 
 WITHOUT_GUARDS = (properties.LINEARIZABLE_READS.name, properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name)
 
+OWN_TIMERS = "the library's own timers ran, at the same speed on all servers"
+FIRED_TIMERS = (
+    "this rests on the inputs heartbeat and timeout: each server got one heartbeat per round, and a timeout when it "
+    "heard no leader. If the library owns its timers, implement only tick."
+)
+
 EQUAL_HASHES = "states with equal hashes behave alike"
 
 
@@ -55,6 +61,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "steps_beyond_queue_model": judgement.queue_steps[False],
         "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
         "duties": duty_details(judgement),
+        "met_duties": judgement.met_duties,
     }
     return FindingsReport(
         judgement,
@@ -129,6 +136,8 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
         yield from cause_facts(found)
         if found.needs:
             yield ReportRow("involves", listed(found.needs))
+    if found.symptom.kind == "standstill":
+        yield ReportRow("time", OWN_TIMERS if found.has_ticks else FIRED_TIMERS)
     setup = found.saved.schedule.setup
     limit = ", one entry per message" if setup.options.batch == 1 else ""
     yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
@@ -145,11 +154,15 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
     if found.traceback:
         yield ReportRow("raised", origin_text(found.traceback))
     if step := found.turning_point:
-        yield ReportRow("goes wrong", f"in step {step}. If the faults end before it, the cluster does not stall.")
+        yield ReportRow("trigger", f"step {step}. If the faults end before it, the cluster does not stall.")
     for step, deviation in found.causes:
         subject = f"In step {step}, server {found.server_of(step)}" if step else "A server"
         if deviation.is_neglect:
-            yield ReportRow("cause", f"{subject} neglects the duty {deviation.guard}. {DUTIES[deviation.guard].demand}")
+            duty = DUTIES[deviation.guard]
+            is_promised = duty.name in found.promises
+            remark = "" if is_promised else ", which is not promised"
+            text = f"{subject} neglects the duty {duty.name}{remark}. {duty.demand}"
+            yield ReportRow("cause" if is_promised else "suspect", text)
         else:
             text = deviation_text(deviation.first, subject)
             yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}. {text}")

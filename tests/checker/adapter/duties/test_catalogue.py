@@ -25,12 +25,11 @@ def test_no_duty_has_the_name_of_a_guard() -> None:
 
 
 def test_the_page_lists_each_duty_and_each_law() -> None:
-    lines = PAGE.partition("## The duties of a single step")[0].splitlines()
+    lines = PAGE.partition("## The duties of a single step")[0].partition("## Elections")[2].splitlines()
     rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines if re.match(r"\| `", line)]
     expected = []
     for name, duty in DUTIES.items():
-        applies = "if promised" if duty.is_optional else f"`{duty.needs}`" if duty.needs else "always"
-        expected.append([f"`{name}`", duty.demand, applies, duty.source, code_list(duty.laws)])
+        expected.append([f"`{name}`", duty.demand, duty.source, code_list(duty.laws)])
     assert rows == expected
     for reason, laws in LAWS_WITHOUT_DUTY.items():
         assert f"| {reason} | {code_list(laws)} |" in PAGE

@@ -1,4 +1,4 @@
-"""A neglect is a deviation unless a recovery stalls, and it counts only where the duty applies and has fallen due."""
+"""A neglect is a deviation only if the duty is promised. Otherwise it is a note, and a possible cause of a stall."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,7 +10,6 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import extend_baseline
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.adapter.queued_reference import QueuedServer
@@ -33,7 +32,7 @@ from tests.checker.adapter.duties.variants import VARIANTS, ForgetsReads, SkipsP
 
 
 def neglected(cluster: AdapterCluster) -> list[str]:
-    return [neglect.duty.name for neglect in cluster.duties.neglects]
+    return [neglect.duty.name for neglect in cluster.duties.neglects if neglect.is_promised]
 
 
 def led_by_1(adapter: Adapter, **options: Any) -> AdapterCluster:
@@ -84,7 +83,7 @@ def test_the_picture_marks_the_request_for_which_nothing_happened() -> None:
     assert "This step neglects the duty forward-writes" in str(last.notes)
 
 
-def test_an_optional_duty_applies_only_if_it_is_promised() -> None:
+def test_a_duty_affects_the_verdict_only_if_it_is_promised() -> None:
     judgement = judged_write()
     assert judgement.is_accepted
     assert judgement.duty_counts["forward-writes", False, False] == 1
@@ -192,13 +191,6 @@ def test_a_duty_waits_for_the_disk_unless_another_input_comes_first(
     assert neglected(cluster) == neglects
 
 
-def test_an_option_may_switch_off_check_quorum_unless_it_is_promised() -> None:
-    duty = DUTIES["step-down-without-a-quorum"]
-    assert duty.applies({"check_quorum"}, ())
-    assert not duty.applies({"check_quorum"}, (), has_options=True)
-    assert duty.applies({"check_quorum"}, {duty.name}, has_options=True)
-
-
 def test_a_heartbeat_that_was_lost_demands_no_progress() -> None:
     cluster = led_by_1(ReferenceAdapter())
     cluster.execute_at("propose", "1")
@@ -247,7 +239,7 @@ class AppendsAtHeartbeats(ReferenceServer):
     waiting: tuple[str, ...] = ()
 
     def promises(self) -> list[str]:
-        return []
+        return ["append-writes"]
 
     def propose(self, value: str) -> None:
         self.waiting += (value,)

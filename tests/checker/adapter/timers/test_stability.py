@@ -80,12 +80,12 @@ def change_and_compact(cluster: ScriptedCluster) -> None:
 @pytest.mark.parametrize(
     ("server", "goal", "reason"),
     [
-        (FallsSilent, "catch-up", "server 1 leads, but sends nothing to server 2"),
-        (ForgetsOneFollower, "catch-up", "server 1 leads, but sends nothing to server 3"),
+        (FallsSilent, "stability", "server 1 leads, but sends nothing to server 2"),
+        (ForgetsOneFollower, "stability", "server 1 leads, but sends nothing to server 3"),
         (ignoring("propose"), "commit", "the leader 1 commits no write"),
         (ignoring("read"), "read", "server 1 answers no read"),
         (ignoring("change"), "change", "does not accept a membership change, until it has been elected again"),
-        (ignoring("heartbeat"), "stability", "sends nothing to server 2, until it has been elected again"),
+        (ignoring("heartbeat"), "stability", "sends nothing to server 2"),
     ],
 )
 def test_no_election_hides_a_broken_leader(server: type, goal: str, reason: str, rules: type[Raft]) -> None:
@@ -175,7 +175,8 @@ def test_a_returning_server_catches_up_unless_it_has_shut_down(server: type, cat
         cluster.ask("compact", "4")
         cluster.ask("change", "1", member="4", to="voter")
 
-    cluster = after(script, Cluster("", partial(server, TakesServersBack)), servers="1234").cluster
+    adapter = Cluster("", partial(server, TakesServersBack))
+    cluster = replay(adapter, schedule_of(script, adapter, "1234")._replace(down=()), tests_leader=False).cluster
     assert cluster.violation is None
     assert "4" in cluster.configurations(cluster.committed_log)[-1].voters
     assert (cluster.logs["4"] == cluster.committed_log) == catches_up
@@ -200,11 +201,6 @@ def test_a_leader_may_end_a_failed_transfer_by_stepping_down() -> None:
     cluster = after(script, Cluster("", partial(WaitsForItsSuccessor, StepsDownAtTimeout)), down="2").cluster
     assert cluster.violation is None
     assert cluster.states["1"].term > 1
-
-
-def test_watching_a_healthy_leader_costs_one_request() -> None:
-    events = replay(ReferenceAdapter(), IDLE).cluster.events
-    assert [event.do for event in events[-2:]] == ["deliver", "heartbeat"]
 
 
 def resigning_at(method: str) -> type[ReferenceServer]:

@@ -1,0 +1,103 @@
+"""A feature that an adapter declares must have an effect, even if none of its duties is promised.
+
+If the runs so far have neglected one of a feature's duties, the feature gets a trial in a cluster without faults. If it
+has no effect even there, the duty counts as promised in that trial. Reads need no trial: every recovery demands one.
+"""
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.duties import elections, requests, timers, transfers
+from raftproof.adapter.duties.definition import Duty
+from raftproof.adapter.duties.monitor import DutyCounts
+from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
+from raftproof.adapter.recovery import recover
+from raftproof.adapter.recovery.fairness import fair_schedule
+from raftproof.adapter.replay import END_OF_RUN, Schedule
+
+TRIAL_ROUNDS = 9
+"""A feature gets this many heartbeat intervals to take effect, which is just short of the assumed election timeout."""
+
+
+def pass_time(cluster: AdapterCluster) -> None:
+    schedule = fair_schedule(cluster, down=())
+    for _ in range(TRIAL_ROUNDS):
+        if schedule.is_recovery_owed():
+            schedule.run_round()
+
+
+def keeps_term_without_pre_votes(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    term = cluster.states[follower].term
+    cluster.execute_at("timeout", follower)
+    return cluster.states[follower].term == term
+
+
+def accepts_a_change(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    spare, last = cluster.servers[-1], cluster.states[leader].last
+    for member, to in ((spare, "learner"), (spare, "voter"), (follower, "removed")):
+        cluster.execute_at("change", leader, member=member, to=to)
+        pass_time(cluster)
+    return any(entry.configuration for entry in cluster.logs[leader][last:])
+
+
+def hands_over(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    cluster.execute_at("transfer", leader, member=follower)
+    pass_time(cluster)
+    return cluster.running_leaders() != [leader]
+
+
+def steps_down(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    for _ in range(timers.QUORUM_CHECK_TIMEOUTS):
+        cluster.execute_at("check_quorum", leader)
+    return leader not in cluster.running_leaders()
+
+
+def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    cluster.execute_at("timeout", follower)
+    for _ in ("pre-vote requests", "pre-votes", "vote requests", "votes"):
+        for message in list(cluster.messages.waiting):
+            cluster.execute(replace(cluster.messages.delivery(message, cluster.next_number), hears_leader=True))
+    return follower not in cluster.running_leaders()
+
+
+class Feature(NamedTuple):
+    """A capability, the duties that describe it, and a trial that returns whether it has an effect."""
+
+    capability: str
+    duties: tuple[Duty, ...]
+    has_effect: Callable[[AdapterCluster, str, str], bool]
+
+
+FEATURES = (
+    Feature("pre_vote", (elections.ask_before_a_new_term,), keeps_term_without_pre_votes),
+    Feature("change", (requests.accept_a_change,), accepts_a_change),
+    Feature("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
+    Feature("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
+    Feature("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
+)
+
+
+def doubtful_features(can: Collection[str], counts: DutyCounts) -> tuple[Feature, ...]:
+    """Return the declared features with a duty that was neglected while it was not promised."""
+    declared = (feature for feature in FEATURES if feature.capability in can)
+    return tuple(feature for feature in declared if any(counts[duty.name, False, False] for duty in feature.duties))
+
+
+def failed_trials(
+    adapter: Adapter, setup: ClusterSetup, can: Collection[str], features: Collection[Feature]
+) -> Iterator[Schedule]:
+    """Yield the schedule of each trial in which a feature has no effect. Its setup promises the feature's duties."""
+    options = ClusterOptions(pre_vote="pre_vote" in can)
+    for feature in features:
+        promises = tuple(duty.name for duty in feature.duties)
+        sized = setup.resized(3, spares=int(feature.capability == "change"))
+        with suppress(*END_OF_RUN):
+            cluster = AdapterCluster(adapter, sized._replace(options=options, promises=promises), "nothing")
+            recover(cluster, patience=2, tests_leader=False)
+            for leader in cluster.running_leaders()[:1]:
+                if not feature.has_effect(cluster, leader, min(set(sized.members) - {leader})):
+                    yield Schedule(cluster.setup, tuple(cluster.events))
