@@ -67,7 +67,7 @@ func configFor(host *kit.Host[raftMessage], config raft.Config) raft.Config {
 	return config
 }
 
-// Promises returns the optional duties that the library fulfils with the options of this run.
+// Promises returns the duties that the library fulfils with the options of this run.
 func (a *adapter) Promises() []string {
 	promises := []string{
 		"vote-as-a-learner", "answer-an-old-candidate", "wait-after-a-vote", "announce-the-election",

@@ -9,6 +9,7 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from raftproof.adapter import judge_adapter
+from raftproof.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ask_adapter
 from raftproof.bundle.projects import LANGUAGES
@@ -44,7 +45,7 @@ def test_a_template_promises_to_append_or_refuse_writes(language: str) -> None:
         [as_follower] = ask_adapter(process, write).steps
         ask_adapter(process, {"do": "timeout", "server": "1"})
         [as_leader] = ask_adapter(process, write).steps
-    assert begun.promises == ("append-or-refuse-writes",)
+    assert set(begun.promises) == {*COMMON_DUTIES, "append-or-refuse-writes"} - {"time-out"}
     assert (as_follower.refused, as_follower.log) == (("a",), None)
     assert (as_leader.refused, as_leader.log.entries[-1].data) == ((), "a")
 

@@ -185,7 +185,7 @@ typedef struct {
 
     KitOption options[KIT_MAX_OPTIONS]; // such as {{"max_inflight", 3, {256, 1, 2}}}; see kit_option
 
-    // Call kit_promise for each optional duty that the library fulfils. The kit calls this function once for each run,
+    // Call kit_promise for each duty that the library fulfils. The kit calls this function once for each run,
     // so the promises may depend on the run's settings in `host` and on kit_option.
     void (*promises)(KitHost *host);
 } KitLibrary;

@@ -50,7 +50,7 @@ abstract class Server {
     }
 
     /**
-     * Returns the optional duties that the library fulfils, such as "forward-writes"; docs/reference/duties.md lists
+     * Returns the duties that the library fulfils, such as "forward-writes"; docs/reference/duties.md lists
      * them. The kit asks once for each run, before {@link #start}, so the result may depend on the run's options.
      */
     List<String> promises() {

@@ -125,7 +125,7 @@ pub fn config(setup: &Setup, flags: Flags, applied: u64) -> Config {
     }
 }
 
-/// Return the optional duties that the library fulfils with the options of a run.
+/// Return the duties that the library fulfils with the options of a run.
 pub fn promises(setup: &Setup, flags: Flags) -> Vec<&'static str> {
     let config = config(setup, flags, 0);
     // With these options, the leader may probe a follower that is up to date, or wait for its own entries.

@@ -150,7 +150,7 @@ pub trait Server: Debug + Sized {
     /// Return the term and the content of a message.
     fn describe(message: &Self::Message) -> (u64, Body);
 
-    /// Return the optional duties that the library fulfils with this setup, such as "forward-writes".
+    /// Return the duties that the library fulfils with this setup, such as "forward-writes".
     /// The kit asks once for each run, before [`Server::start`]. docs/reference/duties.md lists the names.
     fn promises(&self, setup: &Setup) -> Vec<&'static str> {
         Vec::new()

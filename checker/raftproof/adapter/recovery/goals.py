@@ -39,9 +39,10 @@ class PendingWrite(NamedTuple):
 
 
 class RecoveryGoals:
-    """Acts as the client of a recovering cluster."""
+    """Acts as the client of a recovering cluster. `writes` counts the leaders that were asked for a write."""
 
     def __init__(self, schedule: FairSchedule) -> None:
+        self.writes = 0
         self._schedule = schedule
         self._cluster = schedule.cluster
         self._start = len(self._cluster.executed)
@@ -77,6 +78,7 @@ class RecoveryGoals:
         if self._write is None or self._write.term != states[leader].term:
             self._write = PendingWrite(states[leader].term, states[leader].last + 1)
             self._readers = None
+            self.writes += 1
         while any(entry.configuration for entry in cluster.logs[leader][self._write.at - 1 : self._write.at]):
             self._write = self._write._replace(at=self._write.at + 1)  # the leader's own entry is not the write
         index = self._write.at

@@ -35,6 +35,9 @@ MIN_UNCHANGED_ROUNDS = 3
 MAX_MESSAGES = 1_000
 """The message limit of a recovery, per unit of patience. Without it, a library that floods would run for hours."""
 
+MAX_LEADERS = 5
+"""The number of leaders, per unit of patience, that may try to reach the goals."""
+
 INSISTING_ROUNDS = 2
 """The number of rounds, per unit of patience, in which a request is repeated to a recovered leader that ignores it."""
 
@@ -154,7 +157,8 @@ class Recovery:
             self._round_starts.append(len(cluster.executed))
             unmet = self._goals.request_next()
             messages = len(cluster.messages.delivered) + len(cluster.messages.waiting)
-            if unmet is None or messages > max_messages + self._schedule.backlog:
+            is_flooded = messages > max_messages + self._schedule.backlog
+            if unmet is None or is_flooded or self._goals.writes > self._patience * MAX_LEADERS:
                 return unmet
             rounds = len(self._round_starts)
             if rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds):

@@ -244,9 +244,49 @@ def test_the_report_shows_the_logs_at_the_time_of_the_resignation() -> None:
     assert narrate_schedule(finding.main.saved).final_states()[2].log[-1] == (1, "lost")
 
 
-def test_a_leader_may_step_down_before_a_quorum_has_answered_it() -> None:
+def test_a_leader_may_step_down_in_a_term_that_has_lost_messages() -> None:
     def script(cluster: ScriptedCluster) -> None:
         leave_one_behind(cluster)
         cluster.ask("compact", "1")
 
     assert after(script, Cluster("", partial(resigning_at("heartbeat"), Raft))).cluster.violation is None
+
+
+def test_stability_needs_no_promise() -> None:
+    server = type("PromisesNothing", (resigning_at("heartbeat"),), {"promises": lambda _: []})
+    assert after(change_and_compact, Cluster("", partial(server, Raft)), servers="1234").standstill.goal == "stability"
+
+
+class PrefersServer3(ReferenceServer):
+    def heartbeat(self) -> None:
+        super().heartbeat()
+        self.transfer("3")
+
+
+def test_a_leader_may_hand_over_unasked() -> None:
+    cluster = replay(Cluster("", partial(PrefersServer3, Raft)), IDLE).cluster
+    assert (cluster.violation, cluster.running_leaders()) == (None, ["3"])
+
+
+class ReturnsAtItsTimeout(ReferenceServer):
+    """After a restart, a follower ignores its leader until its own election timer has expired."""
+
+    is_deaf = False
+
+    def crash(self) -> None:
+        super().crash()
+        self.is_deaf = True
+
+    def timeout(self) -> None:
+        if not self.is_deaf:
+            super().timeout()
+        self.is_deaf = False
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if not self.is_deaf:
+            super().receive(sender, message)
+
+
+def test_a_stall_that_a_timeout_ends_without_an_election_is_none() -> None:
+    adapter = Cluster("", partial(ReturnsAtItsTimeout, Raft))
+    assert after(lambda cluster: cluster.reboot("3"), adapter).cluster.violation is None
