@@ -123,6 +123,7 @@ nav:
       - noraft: findings/noraft.md
       - simple-raft: findings/simple-raft.md
       - little_raft: findings/little-raft.md
+      - Kafka: findings/kafka.md
       - MicroRaft: findings/microraft.md
       - jgroups-raft: findings/jgroups-raft.md
       - SOFAJRaft: findings/sofa-jraft.md

@@ -97,6 +97,7 @@ SUBJECTS = (
         "the libraries in Java, JavaScript and Python",
         libraries("jgroups_raft", "microraft", "sofa_jraft", "gaggle", "liferaft", "pysyncobj", "raftos"),
     ),
+    Part("kafka", "Kafka's Raft: its bugs, and no false alarm with three seeds", libraries("kafka")),
     Part(
         "verdicts",
         "the default suite on etcd's raft, raft-rs and MicroRaft",
