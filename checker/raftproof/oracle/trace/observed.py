@@ -106,8 +106,9 @@ class ObservedStep(ActionSequence):
         goes_on = has_next_term or (is_sole and state.role in ("candidate", "leader"))
         if not is_first:
             self._restart(goes_on)
-            is_same_campaign = state.role == "candidate" and state.term == self.now.current_term > closed_term
-            if is_same_campaign and self.now.voted_for == self.n and not self.now.is_vote_kept:
+            is_same_campaign = state.role == "candidate" and state.term == self.now.current_term
+            is_open = state.term > closed_term or may_lead_unelected(self.n, self.now, self._actions.when_appended)
+            if is_same_campaign and is_open and self.now.voted_for == self.n and not self.now.is_vote_kept:
                 self._resume_campaign()
         if goes_on:
             infer_actions(self, self._step, None, self._log)

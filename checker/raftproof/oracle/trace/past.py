@@ -1,7 +1,7 @@
 """The earlier states of a server, which explain a message that leaves late and a campaign that resumes.
 
 A receiver cannot tell a message that has waited in its sender from one that has waited in the network. So a message is
-allowed if its sender could have built it at some time since its last start. Within one term and role, the log, the
+allowed if its sender could have built it at some earlier time. Within one term and role, the log, the
 commit index and the match indexes only grow, unless the log is truncated. It is therefore enough to remember the state
 before each change of the term or role, and before each truncation.
 """
@@ -66,7 +66,7 @@ class ServerPast(msgspec.Struct, frozen=True):
     """What a server has done before its present state. Immutable.
 
     Attributes:
-        states: The states that it has left since its last start, oldest first.
+        states: The states that it has left, oldest first.
         unsent: The messages that it may still hold, and that its states alone do not explain.
         closed_term: The last term in which it has led, or has stored or deleted a membership change. It must not resume
             a campaign for that term.
@@ -90,8 +90,9 @@ class ServerPast(msgspec.Struct, frozen=True):
         new = [message for message in messages if message not in self.unsent]
         return replace(self, unsent=(*self.unsent[-MAX_UNSENT:], *new)) if new else self
 
-    def after_crash(self) -> "ServerPast":
-        return ServerPast(closed_term=self.closed_term)
+    def after_crash(self, has_pending_writes: bool) -> "ServerPast":
+        """Return the past after a crash. A transport may outlive its server, but only durable states still count."""
+        return ServerPast(closed_term=self.closed_term) if has_pending_writes else replace(self, fallback=None)
 
     def may_hold(self, message: msg.Message) -> bool:
         """Return whether `message` is one of the unsent messages."""

@@ -153,7 +153,7 @@ class SafetyValidator:
         fallback = before if not self._has_pending_writes and may_be_undone(step, before, log) else None
         if fallback is not past.fallback:
             past = replace(past, fallback=fallback)
-        self._pasts[step.server] = past.after_crash() if step.event == "start" else past
+        self._pasts[step.server] = past.after_crash(self._has_pending_writes) if step.event == "start" else past
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
         """Check that each entry that a step stores or sends has the same content as everywhere else in the trace."""

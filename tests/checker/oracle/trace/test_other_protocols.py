@@ -133,10 +133,10 @@ DEPOSED = state(2, None, "follower", 0, 1)
 
 
 @pytest.mark.parametrize("late", [append("ab", 1, (0, 0), [FIRST, SECOND], 0), ask("ab", 1)])
-def test_a_message_may_wait_in_its_sender_until_a_crash(tmp_path, late):
+def test_a_message_may_wait_in_its_transport(tmp_path, late):
     sends = step("a", "other", DEPOSED, late)
     assert findings(tmp_path, [*TRUNCATION, sends]) == []
-    assert "send-in-another-term" in findings(tmp_path, [*TRUNCATION, step("a", "start", DEPOSED), sends])
+    assert findings(tmp_path, [*TRUNCATION, step("a", "start", DEPOSED), sends]) == []
 
 
 @pytest.mark.parametrize(
@@ -208,6 +208,11 @@ def test_a_candidate_may_resume_and_win(tmp_path):
 def test_a_former_leader_must_not_resume(tmp_path, between):
     resumes = step("a", "start", state(1, "a", "candidate", 0, 1))
     assert findings(tmp_path, [*ELECTION, *between, resumes]) == ["Restart.role"]
+
+
+def test_a_sole_voter_may_resume_a_term_that_it_has_led(tmp_path):
+    steps = [step("a", "timeout", state(1, "a", "leader", 0, 0)), step("a", "start", state(1, "a", "candidate", 0, 0))]
+    assert findings(tmp_path, [STARTED[0], *steps], servers=["a"]) == []
 
 
 def test_a_server_that_voted_for_another_has_no_campaign_to_resume(tmp_path):
