@@ -1,0 +1,80 @@
+"""Designs in which a follower forwards the requests of its clients. The field `entries` carries the request."""
+
+from tests.adapters.designs.templates import Message, PlainAdapter, Raft
+
+
+class KnowsItsLeader(Raft):
+    leader = None
+
+    def handle_append_entries(self, leader, message):
+        if message.term == self.term:
+            self.leader = leader
+        super().handle_append_entries(leader, message)
+
+
+class ForwardsWrites(KnowsItsLeader):
+    """A follower sends a write to its last leader, in a message without a term."""
+
+    def propose(self, data):
+        if self.role == "leader" or not self.leader:
+            return super().propose(data)
+        self.io.send(self.leader, Message("Write", 0, entries=data))
+        return True
+
+    def receive(self, sender, message):
+        if message.type != "Write":
+            super().receive(sender, message)
+        elif not super().propose(message.entries):
+            self.io.host.refuse(message.entries)
+
+
+class WriteAdapter(PlainAdapter):
+    def describe(self, message):
+        return super().describe(message._replace(term=message.term or self.raft.term))
+
+
+class ForwardsReads(KnowsItsLeader):
+    """The leader executes each read through its log. A follower relays the result, even if it is behind itself."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.readers = {}
+
+    def read(self, name):
+        if self.role == "leader":
+            self.execute_read(self.name, name)
+        elif self.leader:
+            self.send(self.leader, "Read", entries=name)
+        else:
+            self.io.host.refuse(name)
+
+    def execute_read(self, reader, name):
+        self.readers[self.term, len(self.log) + 1] = (reader, name)
+        self.propose(f"barrier for {name}")
+
+    def count_match(self, server, index):
+        super().count_match(server, index)
+        for term, barrier in list(self.readers):
+            if term == self.term and barrier <= self.commit:
+                self.answer(*self.readers.pop((term, barrier)))
+
+    def answer(self, reader, name):
+        if reader == self.name:
+            self.io.host.answer(name, self.commit)
+        else:
+            self.send(reader, "Result", position=self.commit, entries=name)
+
+    def receive(self, sender, message):
+        super().receive(sender, message)
+        if message.type == "Result":
+            self.io.host.answer(message.entries, message.position)
+        elif message.type == "Read" and self.role == "leader":
+            self.execute_read(sender, message.entries)
+
+
+class ReadAdapter(PlainAdapter):
+    def read(self, name):
+        self.raft.read(name)
+
+    def applied(self):
+        return self.log()[: self.raft.commit]
