@@ -199,8 +199,8 @@ RECOVERY = RaftProperty(
 )
 LEADER_STABILITY = RaftProperty(
     "Leader Stability",
-    "Without faults, a leader of the newest term that is connected to a quorum stays in office and keeps every running "
-    "voter from campaigning, unless the leader is removed, demoted or asked to transfer leadership.",
+    "Without faults, a leader of the newest term that is connected to a quorum stays in office while all clocks run "
+    "at the same speed, unless the leader is removed, demoted or asked to transfer leadership.",
     "section 5.2",
 )
 

@@ -49,8 +49,8 @@ abstract class EventLoopServer extends Server {
         long tick = tickNanos();
         long heartbeat = timing.heartbeat().toNanos();
         long maxElection = timing.maxElection().toNanos();
-        if (heartbeat > 0 && heartbeat <= (TICKS_PER_ELECTION - 1) * tick && maxElection <= MAX_ELECTION_TICKS * tick) {
-            var clock = new Cluster.Clock(ticksOf(heartbeat), TICKS_PER_ELECTION, ticksOf(maxElection), 0);
+        if (heartbeat > 0 && heartbeat <= (ticksPerElection() - 1) * tick && maxElection <= MAX_ELECTION_TICKS * tick) {
+            var clock = new Cluster.Clock(ticksOf(heartbeat), ticksPerElection(), ticksOf(maxElection), 0);
             library = library.withCapability("tick").withCapability("own_timers").withClock(clock);
         }
         var cluster = new Cluster(MeasuredCluster.makesCalls(library) ? library.withCapability("unreachable") : library);
@@ -146,7 +146,8 @@ abstract class EventLoopServer extends Server {
     static final Set<Object> VOTE_REQUESTS = Set.of("RequestVote", "PreVote");
     private static final Set<Object> FROM_LEADER = Set.of("AppendEntries", "Heartbeat", "InstallSnapshot");
 
-    private static final int TICKS_PER_ELECTION = 6;
+    private static final int MIN_TICKS_PER_ELECTION = 6;
+    private static final int MAX_TICKS_PER_ELECTION = 40;
     private static final int MAX_ELECTION_TICKS = 1_000;
 
     /** A server that has not campaigned after this many of its longest election timeouts never will. */
@@ -166,8 +167,15 @@ abstract class EventLoopServer extends Server {
     /** Until this time, a follower is known not to campaign, because it has heard from its leader. */
     private long mayIdleUntil;
 
+    // A call that begins during a tick is answered after it, so a tick should last at most half a heartbeat interval.
+    private static int ticksPerElection() {
+        long heartbeat = timing.heartbeat().toNanos();
+        double wanted = heartbeat > 0 ? Math.ceil(2.0 * timing.minElection().toNanos() / heartbeat) : 0;
+        return (int) Math.min(Math.max(wanted, MIN_TICKS_PER_ELECTION), MAX_TICKS_PER_ELECTION);
+    }
+
     private static long tickNanos() {
-        return timing.minElection().toNanos() / TICKS_PER_ELECTION;
+        return timing.minElection().toNanos() / ticksPerElection();
     }
 
     private static int ticksOf(long nanos) {

@@ -12,8 +12,15 @@ const { Member, Messages, serialized } = require("./member");
 const VOTE_REQUESTS = ["RequestVote", "PreVote"];
 const FROM_LEADER = ["AppendEntries", "Heartbeat", "InstallSnapshot"];
 
-const TICKS_PER_ELECTION = 6;
+const MIN_TICKS_PER_ELECTION = 6;
+const MAX_TICKS_PER_ELECTION = 40;
 const MAX_ELECTION_TICKS = 1000;
+
+/** A call that begins during a tick is answered after it, so a tick should last at most half a heartbeat interval. */
+function ticksPerElection({ heartbeat, minElection }) {
+  const wanted = heartbeat > 0 ? Math.ceil((2 * minElection) / heartbeat) : 0;
+  return Math.min(Math.max(wanted, MIN_TICKS_PER_ELECTION), MAX_TICKS_PER_ELECTION);
+}
 
 /** A server that has not campaigned after this many of its longest election timeouts never will. */
 const PATIENCE = 4;
@@ -59,12 +66,12 @@ class LoopMember extends Member {
 
   get clock() {
     const { heartbeat, minElection, maxElection } = this.#timing;
-    const tick = minElection / TICKS_PER_ELECTION;
+    const tick = minElection / ticksPerElection(this.#timing);
     if (!(heartbeat > 0 && heartbeat <= minElection - tick) || maxElection > MAX_ELECTION_TICKS * tick) return undefined;
     const ticks = (time) => Math.ceil(time / tick - ROUNDING_MS);
     return {
       heartbeat_ticks: ticks(heartbeat),
-      min_election_ticks: TICKS_PER_ELECTION,
+      min_election_ticks: ticksPerElection(this.#timing),
       max_election_ticks: ticks(maxElection),
     };
   }
@@ -85,7 +92,7 @@ class LoopMember extends Member {
     const { message } = this.messages.sent[request.message] ?? {};
     if (request.do === "timeout") return this.#reportEach(request, this.#untilTimeout());
     if (request.do === "heartbeat") return this.#reportEach(request, this.#untilHeartbeat());
-    if (request.do === "tick") return this.wait(this.#timing.minElection / TICKS_PER_ELECTION, request);
+    if (request.do === "tick") return this.wait(this.#timing.minElection / ticksPerElection(this.#timing), request);
     if (request.do === "unreachable") return this.#reportEach(request, this.#failCalls(request.member));
     if (message instanceof RemoteReply && !message.call.isWaiting) return this.#reportEach(request, []);
     const steps = await super.execute(request);

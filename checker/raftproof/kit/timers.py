@@ -28,7 +28,8 @@ from raftproof.kit.stepped_loop import SteppedLoop
 VOTE_REQUESTS = ("RequestVote", "PreVote")
 FROM_LEADER = ("AppendEntries", "Heartbeat", "InstallSnapshot")
 
-TICKS_PER_ELECTION = 6
+MIN_TICKS_PER_ELECTION = 6
+MAX_TICKS_PER_ELECTION = 40
 MAX_ELECTION_TICKS = 1_000
 
 PATIENCE = 4
@@ -76,12 +77,12 @@ class ObservedLoopServer(ObservedServer):
     @property
     def clock(self) -> Mapping[str, float]:
         heartbeat, min_election, max_election = self._timing
-        tick = min_election / TICKS_PER_ELECTION
+        tick = min_election / ticks_per_election(self._timing)
         if not 0 < heartbeat <= min_election - tick or max_election > MAX_ELECTION_TICKS * tick:
             return {}
         return {
             "heartbeat_ticks": math.ceil(round(heartbeat / tick, 6)),
-            "min_election_ticks": TICKS_PER_ELECTION,
+            "min_election_ticks": ticks_per_election(self._timing),
             "max_election_ticks": math.ceil(round(max_election / tick, 6)),
         }
 
@@ -104,7 +105,8 @@ class ObservedLoopServer(ObservedServer):
             case "heartbeat":
                 causes = self._until_heartbeat()
             case "tick":
-                causes = self._fire_timers(self.server.loop.now + self._timing.min_election / TICKS_PER_ELECTION)
+                tick = self._timing.min_election / ticks_per_election(self._timing)
+                causes = self._fire_timers(self.server.loop.now + tick)
             case "unreachable":
                 causes = self._fail_calls(request["member"])
             case "deliver" if is_late(self._messages.sent[request["message"]].message):
@@ -260,6 +262,15 @@ class ObservedLoopServer(ObservedServer):
             is_refused = any(sent.get("success") is False for sent in step["sends"])
             if message.get("type") in FROM_LEADER and message.get("term") == step["state"]["term"] and not is_refused:
                 self._may_idle_until = self.server.loop.now + self._timing.min_election / 2
+
+
+def ticks_per_election(timing: LibraryTiming) -> int:
+    """Return the number of ticks in the shortest election timeout.
+
+    A call that begins during a tick is answered after it, so a tick should last at most half a heartbeat interval.
+    """
+    wanted = math.ceil(round(2 * timing.min_election / timing.heartbeat, 6)) if timing.heartbeat else 0
+    return min(max(wanted, MIN_TICKS_PER_ELECTION), MAX_TICKS_PER_ELECTION)
 
 
 def is_late(message: Any) -> bool:

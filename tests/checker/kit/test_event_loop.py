@@ -330,3 +330,8 @@ def test_snapshots_reads_and_changes_work_on_the_loop() -> None:
 def test_bugs_of_other_features_are_found_on_the_loop(name: str) -> None:
     cluster = Cluster("", partial(CoreOnALoop, MUTANTS[name].variant))
     discover(lambda seed: judge_adapter(cluster, effort=0.1, seed=seed, fail_fast=True), is_rejected, of=3)
+
+
+def test_a_tick_delays_a_call_by_at_most_half_a_heartbeat_interval(cluster_of: Callable[..., Cluster]) -> None:
+    clock = ScriptedCluster(cluster_of(timing=LibraryTiming(0.05, 0.5, 1.0))).clock
+    assert (clock.heartbeat_ticks, clock.min_election_ticks) == (2, 20)

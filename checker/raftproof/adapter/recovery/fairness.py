@@ -135,10 +135,11 @@ class RunningTimers(FairSchedule):
         self.deliver_all()
         has_leader = bool(self.leaders())
         for _ in range(cluster.clock.heartbeat_ticks if has_leader else cluster.clock.max_election_ticks):
+            changes = cluster.changes
             for server in list(cluster.clocks.order):
                 if cluster.execute_at("tick", server) and cluster.executed[-1].steps:
                     self.deliver_all()
-            if not has_leader and self.leaders():
+            if not has_leader and cluster.changes != changes:
                 return
 
 
