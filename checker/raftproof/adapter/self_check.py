@@ -426,7 +426,8 @@ QUESTIONS = (
     Question(
         QuestionScripts.heartbeat,
         "Does heartbeat reach all followers?",
-        "advance the leader's clock by a whole heartbeat interval",
+        "advance the leader's clock by a whole heartbeat interval; if a failure detector replaces the heartbeats, "
+        "send its pings as messages of the type Other",
     ),
     Question(
         QuestionScripts.new_leader,

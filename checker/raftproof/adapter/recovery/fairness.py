@@ -41,6 +41,7 @@ class FairSchedule(ABC):
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
         backlog: The number of extra deliveries that were needed for the messages that stalled disks had held back.
+        expiries: How often the judge has let each server's election timer expire.
         timeout_rounds: The number of rounds in the longest election timeout.
     """
 
@@ -51,6 +52,7 @@ class FairSchedule(ABC):
         self.down = down
         self.live: list[str] = []
         self.backlog = 0
+        self.expiries: Counter[str] = Counter()
         self.timeout_rounds = math.ceil(cluster.clock.max_election_ticks / cluster.clock.heartbeat_ticks)
         self._may_have_backlog = cluster.has_pending_writes
         self._ignored_messages = dict.fromkeys(cluster.servers, 0)
@@ -147,7 +149,7 @@ class FiredTimers(FairSchedule):
     """Gives each live server one "heartbeat" per round, and keeps the election timers on the library's behalf.
 
     As in Figure 2, the messages of its leader reset a follower's timer. The library's real timeout is unknown, so a
-    server's timeout doubles whenever it expires, and a slow leader gets enough time in the end. Without a leader, the
+    server's timeout doubles whenever it expires, and a slow leader eventually gets enough time. Without a leader, the
     servers take turns to time out.
     """
 
@@ -156,7 +158,6 @@ class FiredTimers(FairSchedule):
     def __init__(self, cluster: AdapterCluster, down: tuple[str, ...]) -> None:
         super().__init__(cluster, down)
         self._turns = self._election_turns()
-        self._timeouts = dict.fromkeys(cluster.servers, self.timeout_rounds)
         self._elapsed: Counter[str] = Counter()
         self._heard: dict[str, set[str]] = defaultdict(set)
         """For each server, the leaders (or, for a leader, the followers) heard since its timer last expired."""
@@ -174,7 +175,7 @@ class FiredTimers(FairSchedule):
             self.cluster.execute_at("heartbeat", server)
         self.deliver_all()
         for server in self.live:
-            if self._elapsed[server] >= self._timeouts[server]:
+            if self._elapsed[server] >= self.timeout_rounds * 2 ** self.expiries[server]:
                 self._expire(server)
 
     def _election_turns(self) -> Iterator[Sequence[str]]:
@@ -199,7 +200,7 @@ class FiredTimers(FairSchedule):
         )
         self._heard[server].clear()
         self._elapsed[server] = 0
-        self._timeouts[server] *= 2
+        self.expiries[server] += 1
         if state.role == "leader" and not is_working_leader:
             cluster.execute_at("check_quorum", server)
         if not is_working_leader or may_be_transferring(cluster, state.term):

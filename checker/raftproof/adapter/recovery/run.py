@@ -95,7 +95,6 @@ class Recovery:
         self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log + timeout)
         self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + timeout)
         self._round_starts: list[int] = []
-        self._has_heartbeats = False
         self._tenure: Tenure | None = None
         self._deposed: tuple[UnmetGoal, int] | None = None
         """The first violation of Leader Stability, and the position after the event that deposed the leader."""
@@ -108,20 +107,19 @@ class Recovery:
         if not (tests_leader or self._deposed):
             return None
         # The faults may still depose the first leader, but not its successor.
-        if not self._stays_in_office():
+        is_stable = self._stays_in_office()
+        if not is_stable:
             if unmet := self._pursue_goals():
                 return self._standstill(unmet)
-            self._stays_in_office()
-        if self._deposed and not self._may_have_failure_detector():
-            return self._standstill(*self._deposed)
+            is_stable = self._stays_in_office()
+        if self._deposed:
+            unmet, end = self._deposed
+            last = self._cluster.executed[end - 1]
+            has_resigned = last.message is None or last.message.term <= last.before.term
+            # If the judge's timeouts depose every idle leader, a failure detector may replace the library's heartbeats.
+            if is_stable or has_resigned or self._cluster.has_ticks:
+                return self._standstill(unmet, end)
         return self._test_closing_request()
-
-    def _may_have_failure_detector(self) -> bool:
-        """Return whether the judge's timeouts have deposed a leader in a library that never sends idle heartbeats."""
-        assert self._deposed is not None
-        _, end = self._deposed
-        is_by_rival = self._cluster.executed[end - 1].event.do == "deliver"
-        return is_by_rival and not (self._cluster.has_ticks or self._has_heartbeats)
 
     def _run_round(self) -> None:
         self._schedule.run_round()
@@ -191,16 +189,14 @@ class Recovery:
     def _stays_in_office(self) -> bool:
         """Leave the cluster idle for longer than any timer runs, and return whether its leader keeps its term."""
         self._watch_leader()
-        tenure, sent = self._tenure, self._cluster.messages.sent
-        for idle_round in range(self._idle_rounds):
+        self._schedule.expiries.clear()  # an election timeout that has grown would outlast the test
+        tenure = self._tenure
+        for _ in range(self._idle_rounds):
             if tenure is None or not self._schedule.is_recovery_owed():
-                break
-            messages = len(sent)
+                return False
             self._run_round()
             if not tenure.lasts(self._cluster):
                 return False
-            # The first round may still spread the commit index, and later ones may contain elections.
-            self._has_heartbeats |= 0 < idle_round < self._schedule.timeout_rounds / 2 and len(sent) > messages
         return True
 
     def _test_closing_request(self) -> Standstill | None:

@@ -64,7 +64,7 @@ def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -
     return follower not in cluster.running_leaders()
 
 
-class Feature(NamedTuple):
+class DeclaredFeature(NamedTuple):
     """A capability, the duties that describe it, and a trial that returns whether it has an effect."""
 
     capability: str
@@ -73,22 +73,22 @@ class Feature(NamedTuple):
 
 
 FEATURES = (
-    Feature("pre_vote", (elections.ask_before_a_new_term,), keeps_term_without_pre_votes),
-    Feature("change", (requests.accept_a_change,), accepts_a_change),
-    Feature("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
-    Feature("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
-    Feature("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
+    DeclaredFeature("pre_vote", (elections.ask_before_a_new_term,), keeps_term_without_pre_votes),
+    DeclaredFeature("change", (requests.accept_a_change,), accepts_a_change),
+    DeclaredFeature("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
+    DeclaredFeature("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
+    DeclaredFeature("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
 )
 
 
-def doubtful_features(can: Collection[str], counts: DutyCounts) -> tuple[Feature, ...]:
+def doubtful_features(can: Collection[str], counts: DutyCounts) -> tuple[DeclaredFeature, ...]:
     """Return the declared features with a duty that was neglected while it was not promised."""
     declared = (feature for feature in FEATURES if feature.capability in can)
     return tuple(feature for feature in declared if any(counts[duty.name, False, False] for duty in feature.duties))
 
 
 def failed_trials(
-    adapter: Adapter, setup: ClusterSetup, can: Collection[str], features: Collection[Feature]
+    adapter: Adapter, setup: ClusterSetup, can: Collection[str], features: Collection[DeclaredFeature]
 ) -> Iterator[Schedule]:
     """Yield the schedule of each trial in which a feature has no effect. Its setup promises the feature's duties."""
     options = ClusterOptions(pre_vote="pre_vote" in can)

@@ -12,7 +12,7 @@ from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
-from raftproof.adapter.schedules.features import Feature
+from raftproof.adapter.schedules.features import DeclaredFeature
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.tapes.generator import TapeGenerator
@@ -112,7 +112,7 @@ class ProbePart(NamedTuple):
 class FeaturePart(NamedTuple):
     """The trials of declared features that may have no effect."""
 
-    features: tuple[Feature, ...]
+    features: tuple[DeclaredFeature, ...]
     setup: ClusterSetup
     capabilities: Capabilities
 

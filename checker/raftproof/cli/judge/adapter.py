@@ -161,8 +161,7 @@ def adapter(
     """
     program = adapter_command(command, rules)
     has_bounds = require_compatible(context, (*bound_options, "candidates", "cut"))
-    require_outputs(save, replay, json, junit, new_baseline)
-    f.keep_findings_on_sigterm()
+    prepare_outputs(save, replay, json, junit, new_baseline)
     explore = explored_bounds(bound_options, servers, candidates, cut) if has_bounds else exploration
     if replay is not None:
         judgement = replay_schedule(program, replay, baseline=baseline, allow=allow or (), timeout=timeout)
@@ -188,9 +187,7 @@ def adapter(
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
                 **(corpus_arguments(save / CORPUS_NAME) if save else {}),
             )
-    if print_promises:
-        print_text(promises_text(judgement) + "\n", json)
-    return finish(judgement, save, json, junit, verbose, new_baseline)
+    return finish(judgement, save, json, junit, verbose, new_baseline, print_promises)
 
 
 def corpus_arguments(path: Path) -> dict[str, Any]:
@@ -203,12 +200,13 @@ def explored_bounds(options: dict[str, Any], servers: int | None, candidates: st
     return restrict_bounds(bounds, candidates, cut, server_names(bounds.all_servers))
 
 
-def require_outputs(
+def prepare_outputs(
     save: Path | None, replay: Path | None, json: str | None, junit: Path | None, baseline: Path | None
 ) -> None:
     f.require_outputs(save, replay, {"--json": json, "--junit": junit, "--write-baseline": baseline})
     if baseline and baseline.is_file():
         read_baseline(baseline)
+    f.keep_findings_on_sigterm()
 
 
 def finish(
@@ -218,6 +216,7 @@ def finish(
     junit: Path | None,
     verbose: bool,
     baseline: Path | None,
+    print_promises: bool,
 ) -> int:
     """Write the reports, the corpus and the baseline. Return the exit code."""
     f.print_reports(adapter_report(judgement), save, json, junit, verbose)
@@ -226,6 +225,8 @@ def finish(
     if baseline:
         added = extend_baseline(baseline, judgement.deviation_counts)
         print_text(f"{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
+    if print_promises:
+        print_text(promises_text(judgement), json)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     return USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
 

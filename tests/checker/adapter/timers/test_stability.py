@@ -122,6 +122,17 @@ def test_a_library_may_do_without_idle_heartbeats() -> None:
     assert replay(responding("heartbeat", {"steps": []}), IDLE).cluster.violation is None
 
 
+class SendsOnlyNews(Raft):
+    def handle_heartbeat_timeout(self, state: core.ServerState) -> core.Step:
+        after, outputs = super().handle_heartbeat_timeout(state)
+        sends = (output for output in outputs if isinstance(output, core.Send))
+        return core.Step(after, tuple(send for send in sends if state.match_index[send.to] < state.log.last_index))
+
+
+def test_calls_to_a_server_that_is_down_are_no_sign_that_a_library_needs_heartbeats() -> None:
+    assert replay(ReferenceAdapter(SendsOnlyNews), IDLE._replace(down=("2",))).cluster.violation is None
+
+
 class KeepsThreeVoters(ReferenceServer):
     def change(self, member: str, to: str) -> None:
         if len(self.raft.configuration(self.server).voters) > 3:
