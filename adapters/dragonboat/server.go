@@ -116,6 +116,19 @@ func (s *server) Receive(m pb.Message) {
 	s.work()
 }
 
+// Promises returns the duties that the library meets, or neglects only through a known bug.
+func (s *server) Promises() []string {
+	return []string{
+		"campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning",
+		"grant-a-free-vote", "adopt-a-newer-term", "keep-leading", "step-down-when-removed", "follow-the-leader",
+		"follow-an-unknown-leader", "acknowledge-all-entries", "begin-with-a-no-op", "back-off", "replicate-in-time",
+		"commit-in-time", "send-entries-at-once", "send-commits-at-once", "send-committed-changes-at-once",
+		"append-writes", "pipeline-writes", "accept-a-change", "forward-reads", "serve-reads", "start-a-transfer",
+		"finish-a-transfer", "hold-writes-during-a-transfer", "give-up-a-transfer", "transfer-only-to-voters",
+		"transfer-only-on-request", "transfer-only-when-ready", "take-over", "vote-for-a-successor",
+	}
+}
+
 func (s *server) Propose(value string) {
 	if s.role() == "leader" {
 		s.peer.ProposeEntries([]pb.Entry{{Cmd: []byte(value)}})

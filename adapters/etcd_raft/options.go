@@ -67,13 +67,20 @@ func configFor(host *kit.Host[raftMessage], config raft.Config) raft.Config {
 	return config
 }
 
-// Promises returns the duties that the library fulfils with the options of this run.
+// Promises returns the duties that the library meets with the options of this run, or neglects only
+// through a known bug.
 func (a *adapter) Promises() []string {
 	promises := []string{
 		"vote-as-a-learner", "answer-an-old-candidate", "wait-after-a-vote", "announce-the-election",
 		"begin-with-a-no-op", "forward-reads", "forward-transfers", "finish-a-transfer", "hold-writes-during-a-transfer",
 		"serve-early-reads", "serve-late-reads", "vote-for-an-unknown-server", "follow-an-unknown-leader",
-		"apply-changes-before-campaigning",
+		"apply-changes-before-campaigning", "campaign-at-timeout", "campaign-for-a-reason", "ask-before-a-new-term",
+		"ask-all-voters", "win-with-a-quorum", "wait-for-pre-votes", "keep-campaigning", "grant-a-free-vote",
+		"adopt-a-newer-term", "time-out", "wait-after-a-heartbeat", "send-heartbeats", "keep-leading",
+		"follow-the-leader", "acknowledge-all-entries", "back-off", "replicate-in-time", "commit-in-time",
+		"append-writes", "append-forwarded-writes", "accept-a-change", "serve-reads", "start-a-transfer",
+		"give-up-a-transfer", "transfer-only-to-voters", "transfer-only-on-request", "transfer-only-when-ready",
+		"take-over", "vote-for-a-successor",
 	}
 	promise := func(isKept bool, duties ...string) {
 		if isKept {

@@ -74,6 +74,13 @@ class GaggleServer extends EventLoopServer {
 
 serve({
   name: `gaggle ${require("gaggle/package.json").version}`,
+  // The duties that the library meets, or neglects only through a known bug.
+  promises: () => [
+    "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning",
+    "grant-a-free-vote", "adopt-a-newer-term", "answer-an-old-leader", "time-out", "wait-after-a-heartbeat",
+    "wait-after-a-vote", "send-heartbeats", "keep-leading", "follow-the-leader", "acknowledge-all-entries",
+    "back-off", "replicate-in-time", "commit-in-time", "append-writes", "pipeline-writes",
+  ],
   network: "fifo",
   unsupported: { crash: "the library has no persistence", change: "the size of the cluster is fixed" },
   newServer: (host) => new GaggleServer(host),

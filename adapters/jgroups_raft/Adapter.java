@@ -101,6 +101,14 @@ final class Adapter extends TestedServer implements StateMachine {
         raft.flushCommitTable();
     }
 
+    /** The duties that the library meets, or neglects only through a known bug. */
+    List<String> promises() {
+        return List.of(
+                "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "adopt-a-newer-term",
+                "keep-leading", "follow-the-leader", "acknowledge-all-entries", "back-off", "replicate-in-time",
+                "commit-in-time", "send-entries-at-once", "append-writes", "pipeline-writes", "accept-a-change");
+    }
+
     void propose(String value) throws Exception {
         if (raft.isLeader()) raft.setAsync(value.getBytes(), 0, value.length());
     }

@@ -72,6 +72,13 @@ class LiferaftServer extends EventLoopServer {
 
 serve({
   name: `liferaft ${require("liferaft/package.json").version}`,
+  // The duties that the library meets, or neglects only through a known bug.
+  promises: () => [
+    "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "grant-a-free-vote",
+    "adopt-a-newer-term", "time-out", "wait-after-a-heartbeat", "wait-after-a-vote", "send-heartbeats",
+    "keep-leading", "follow-the-leader", "acknowledge-all-entries", "announce-the-election", "back-off",
+    "replicate-in-time", "commit-in-time", "send-entries-at-once", "append-writes", "pipeline-writes",
+  ],
   network: "fifo",
   unsupported: { crash: "the library does not store term and vote", change: "join and leave are not replicated" },
   newServer: (host) => new LiferaftServer(host),

@@ -96,6 +96,18 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         fire(HeartbeatTask.class);
     }
 
+    /** The duties that the library meets, or neglects only through a known bug. */
+    List<String> promises() {
+        return List.of(
+                "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum",
+                "keep-campaigning", "grant-a-free-vote", "vote-for-an-unknown-server", "adopt-a-newer-term",
+                "answer-an-old-leader", "answer-an-old-candidate", "send-heartbeats", "keep-leading",
+                "step-down-when-removed", "follow-the-leader", "follow-an-unknown-leader", "acknowledge-all-entries",
+                "announce-the-election", "begin-with-a-no-op", "back-off", "replicate-in-time", "commit-in-time",
+                "send-entries-at-once", "send-commits-at-once", "send-committed-changes-at-once", "append-writes",
+                "pipeline-writes", "accept-a-change", "serve-reads");
+    }
+
     void propose(String value) {
         node.replicate(value);
     }

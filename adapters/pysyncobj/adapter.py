@@ -142,6 +142,15 @@ class PySyncObjServer(Server):
             self._clock += self._server.conf.appendEntriesPeriod + EPSILON_S
             self.tick()
 
+    def promises(self) -> list[str]:
+        """Return the duties that the library meets."""
+        return [
+            "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning",
+            "grant-a-free-vote", "adopt-a-newer-term", "send-heartbeats", "keep-leading", "follow-the-leader",
+            "acknowledge-all-entries", "announce-the-election", "begin-with-a-no-op", "back-off", "replicate-in-time",
+            "commit-in-time", "append-writes", "pipeline-writes", "forward-writes", "append-forwarded-writes",
+        ]  # fmt: skip
+
     def propose(self, value: str) -> None:
         self._server.write(value)
         self.tick()

@@ -70,6 +70,15 @@ class RaftosServer(EventLoopServer):
     def receive(self, sender: str, message: bytes) -> None:
         self.loop.call_soon(self._protocol.datagram_received, message, (sender, PORT))
 
+    def promises(self) -> list[str]:
+        """Return the duties that the library meets, or neglects only through a known bug."""
+        return [
+            "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning", "grant-a-free-vote",
+            "adopt-a-newer-term", "answer-an-old-leader", "time-out", "wait-after-a-heartbeat", "send-heartbeats",
+            "keep-leading", "acknowledge-all-entries", "announce-the-election", "back-off", "replicate-in-time",
+            "commit-in-time", "send-entries-at-once", "append-writes", "pipeline-writes",
+        ]  # fmt: skip
+
     async def propose(self, value: str) -> None:
         if self.state()["role"] == "leader":
             await self._raft.state.execute_command({"key": value})

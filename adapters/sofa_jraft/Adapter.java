@@ -110,6 +110,16 @@ final class Adapter extends TestedServer {
         }
     }
 
+    /** The duties that the library meets, or neglects only through a known bug. */
+    List<String> promises() {
+        return List.of(
+                "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "keep-campaigning",
+                "grant-a-free-vote", "adopt-a-newer-term", "answer-an-old-leader", "send-heartbeats", "keep-leading",
+                "step-down-when-removed", "follow-the-leader", "acknowledge-all-entries", "announce-the-election",
+                "begin-with-a-no-op", "replicate-in-time", "send-entries-at-once", "append-writes", "pipeline-writes",
+                "transfer-only-to-voters", "vote-for-a-successor");
+    }
+
     void propose(String value) {
         node.apply(new Task(ByteBuffer.wrap(value.getBytes()), null));
     }

@@ -209,6 +209,17 @@ impl Server for LittleRaft {
         }
     }
 
+    /// The duties that the library meets, or neglects only through a known bug.
+    #[rustfmt::skip]
+    fn promises(&self, _: &Setup) -> Vec<&'static str> {
+        vec![
+            "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning",
+            "grant-a-free-vote", "adopt-a-newer-term", "send-heartbeats", "keep-leading", "follow-the-leader",
+            "acknowledge-all-entries", "begin-with-a-no-op", "back-off", "replicate-in-time", "commit-in-time",
+            "send-entries-at-once", "append-writes", "pipeline-writes",
+        ]
+    }
+
     fn propose(&mut self, host: &mut Host<Self>, value: &str) {
         if self.is_leader() {
             self.machine.lock().unwrap().pending.push(Command(value.into()));

@@ -70,6 +70,18 @@ impl Server for Noraft {
         self.execute_actions(host, None);
     }
 
+    /// The duties that the library meets.
+    #[rustfmt::skip]
+    fn promises(&self, _: &Setup) -> Vec<&'static str> {
+        vec![
+            "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning",
+            "grant-a-free-vote", "vote-for-an-unknown-server", "adopt-a-newer-term", "answer-an-old-leader",
+            "send-heartbeats", "keep-leading", "follow-the-leader", "follow-an-unknown-leader",
+            "acknowledge-all-entries", "announce-the-election", "begin-with-a-no-op", "back-off", "replicate-in-time",
+            "commit-in-time", "send-entries-at-once", "append-writes", "pipeline-writes", "accept-a-change",
+        ]
+    }
+
     fn propose(&mut self, host: &mut Host<Self>, value: &str) {
         let position = self.node.propose_command();
         if !position.is_invalid() {

@@ -115,6 +115,18 @@ impl Server for Openraft {
         });
     }
 
+    /// The duties that the library meets.
+    #[rustfmt::skip]
+    fn promises(&self, _: &Setup) -> Vec<&'static str> {
+        vec![
+            "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning", "grant-a-free-vote",
+            "vote-for-an-unknown-server", "answer-an-old-leader", "send-heartbeats", "keep-leading",
+            "follow-the-leader", "follow-an-unknown-leader", "acknowledge-all-entries", "announce-the-election",
+            "begin-with-a-no-op", "back-off", "commit-in-time", "send-entries-at-once", "send-commits-at-once",
+            "send-committed-changes-at-once", "append-writes", "pipeline-writes", "accept-a-change",
+        ]
+    }
+
     fn propose(&mut self, host: &mut Host<Self>, value: &str) {
         let value = value.to_string();
         self.step(host, |process, raft| process.run(async move { raft.client_write(value).await }));

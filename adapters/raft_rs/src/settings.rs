@@ -131,11 +131,19 @@ pub fn promises(setup: &Setup, flags: Flags) -> Vec<&'static str> {
     // With these options, the leader may probe a follower that is up to date, or wait for its own entries.
     let delays = ["report_unreachable", "request_snapshot", "fetch_entries_later", "resize_inflights"];
     let sends_at_once = !delays.iter().any(|switch| is_on(setup, switch));
-    let duties: [(bool, &[&str]); 10] = [
+    let duties: [(bool, &[&str]); 18] = [
         (true, &["answer-an-old-candidate", "wait-after-a-vote", "begin-with-a-no-op", "append-or-refuse-writes"]),
         (true, &["forward-writes", "forward-reads", "forward-transfers", "serve-late-reads"]),
         (true, &["vote-as-a-learner", "finish-a-transfer", "hold-writes-during-a-transfer"]),
         (true, &["vote-for-an-unknown-server", "follow-an-unknown-leader", "apply-changes-before-campaigning"]),
+        (true, &["campaign-at-timeout", "campaign-for-a-reason", "ask-before-a-new-term", "ask-all-voters"]),
+        (true, &["win-with-a-quorum", "wait-for-pre-votes", "adopt-a-newer-term", "time-out"]),
+        (true, &["wait-after-a-heartbeat", "send-heartbeats", "keep-leading", "follow-the-leader"]),
+        (true, &["acknowledge-all-entries", "back-off", "commit-in-time", "append-writes", "append-forwarded-writes"]),
+        (true, &["accept-a-change", "serve-reads", "start-a-transfer", "give-up-a-transfer"]),
+        (true, &["transfer-only-to-voters", "transfer-only-on-request", "transfer-only-when-ready", "take-over"]),
+        (!is_on(setup, "priorities"), &["grant-a-free-vote", "vote-for-a-successor"]),
+        (!is_on(setup, "request_snapshot") && !is_on(setup, "resize_inflights"), &["replicate-in-time"]),
         (config.check_quorum, &["step-down-without-a-quorum", "ignore-disruptive-servers"]),
         (config.check_quorum || config.pre_vote, &["answer-an-old-leader"]),
         (flags.step_down_on_removal, &["step-down-when-removed"]),

@@ -65,6 +65,17 @@ impl Server for SimpleRaft {
         self.tick(host);
     }
 
+    /// The duties that the library meets.
+    #[rustfmt::skip]
+    fn promises(&self, _: &Setup) -> Vec<&'static str> {
+        vec![
+            "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning",
+            "grant-a-free-vote", "adopt-a-newer-term", "answer-an-old-leader", "send-heartbeats", "keep-leading",
+            "follow-the-leader", "acknowledge-all-entries", "announce-the-election", "begin-with-a-no-op", "back-off",
+            "replicate-in-time", "commit-in-time", "send-entries-at-once", "append-writes", "pipeline-writes",
+        ]
+    }
+
     fn propose(&mut self, host: &mut Host<Self>, value: &str) {
         let sends = self.node.append(value.to_string()).map(Vec::from_iter).unwrap_or_default();
         self.finish_step(host, sends);

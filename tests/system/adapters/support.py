@@ -29,10 +29,9 @@ KNOWN_NEGLECTS = {
     "etcd_raft": ETCD_NEGLECTS,
     "etcd_raft_v37": ETCD_NEGLECTS,
     "raft_rs": ("grant-a-free-vote", "vote-for-a-successor", "replicate-in-time"),
-    "dragonboat": ("serve-reads", "send-heartbeats"),
-    "openraft": ("replicate-in-time",),
+    "dragonboat": ("serve-reads",),
     "microraft": ("keep-leading",),
-    "sofa_jraft": ("adopt-a-newer-term", "accept-a-change"),
+    "sofa_jraft": ("adopt-a-newer-term",),
 }
 """The neglected duties that docs/findings/README.md traces to a library's source. A test may allow only these."""
 

@@ -8,7 +8,6 @@ from raftproof.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
-    KNOWN_NEGLECTS,
     ask_among,
     assert_demotion_and_return,
     assert_random_runs_find,
@@ -22,7 +21,7 @@ DEVIATIONS = ("change-before-an-own-commit", "change-two-servers", "commit-ackno
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_deviates_only_from_known_guards(servers: int) -> None:
-    judgement = sampled(adapter("openraft"), servers, allow=[*DEVIATIONS, *KNOWN_NEGLECTS["openraft"]])
+    judgement = sampled(adapter("openraft"), servers, allow=DEVIATIONS)
     is_known_panic = len(judgement.findings) == 1 and "Only leader is allowed" in str(judgement)
     assert judgement.is_accepted or is_known_panic, str(judgement)
 
