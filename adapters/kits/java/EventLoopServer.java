@@ -157,7 +157,7 @@ abstract class EventLoopServer extends Server {
     private static final int MAX_TIMERS = 12;
 
     private static final String UNKNOWN_TIMING =
-            "the kit could not measure a heartbeat that is shorter than the election timeout; state the timing";
+            "the kit could not find a heartbeat well below the election timeout; shorten it, or state both";
 
     private static Timing timing = MeasuredCluster.UNMEASURED;
 

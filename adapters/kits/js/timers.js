@@ -34,7 +34,7 @@ const BRIEF_PAUSE_MS = 10;
 const ROUNDING_MS = 1e-6;
 
 const UNMEASURED = { heartbeat: 0, minElection: 0, maxElection: 30_000 };
-const UNKNOWN_TIMING = "the kit could not measure a heartbeat that is shorter than the election timeout; state the timing";
+const UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both";
 
 const MEASURED_SERVERS = ["1", "2", "3", "4", "5"];
 const MEASURED_CLUSTERS = 12;

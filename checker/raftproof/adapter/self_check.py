@@ -483,7 +483,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.spare,
         "Does a spare wait until it is added?",
-        "start a spare as the library starts a server that joins: without members, or without its election timer",
+        "start a spare as the library starts a server that joins: without members, or as a non-voter",
     ),
     Question(
         QuestionScripts.clock,

@@ -1,5 +1,6 @@
 """Turn a request into calls to a `Server`, and report their effects as steps."""
 
+from asyncio import CancelledError
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from inspect import iscoroutinefunction
@@ -54,7 +55,7 @@ QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
 MAX_TICKS = 100
 """A library that still works after this number of iterations without an input has failed."""
 
-FAILURES = (Exception, SystemExit)
+FAILURES = (Exception, SystemExit, CancelledError)
 """Each of these is a failure of the library."""
 
 

@@ -39,7 +39,7 @@ MAX_TIMERS = 12
 """A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats."""
 
 UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
-UNKNOWN_TIMING = "the kit could not measure a heartbeat that is shorter than the election timeout; state the timing"
+UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both"
 
 MEASURED_SERVERS = ("1", "2", "3", "4", "5")
 MEASURED_CLUSTERS = 12

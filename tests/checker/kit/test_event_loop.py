@@ -335,3 +335,10 @@ def test_bugs_of_other_features_are_found_on_the_loop(name: str) -> None:
 def test_a_tick_delays_a_call_by_at_most_half_a_heartbeat_interval(cluster_of: Callable[..., Cluster]) -> None:
     clock = ScriptedCluster(cluster_of(timing=LibraryTiming(0.05, 0.5, 1.0))).clock
     assert (clock.heartbeat_ticks, clock.min_election_ticks) == (2, 20)
+
+
+def test_a_cancellation_that_escapes_is_a_failure_and_does_not_end_the_adapter() -> None:
+    def new_server(_: object) -> None:
+        raise asyncio.CancelledError
+
+    assert "CancelledError" in Cluster("cancelled", new_server).ask({"do": "begin", "servers": ["1"]})["error"]

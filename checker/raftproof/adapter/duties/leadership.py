@@ -29,6 +29,7 @@ class MemberLink:
         heard_tick: The last tick at which the leader may have counted the member as active.
         answered: When the leader sent the latest message that the member has accepted.
         acknowledged: The highest index that the member has acknowledged in a response to `last_request`.
+        confirmed: The highest index that the member has acknowledged in any response.
         last_request: The latest AppendEntries or snapshot sent. A leader may ignore answers to earlier requests.
         is_waiting: Whether the answer to `last_request` may be outstanding.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
@@ -42,6 +43,7 @@ class MemberLink:
     heard_tick: int
     answered: RunTime | None = None
     acknowledged: int = 0
+    confirmed: int = 0
     last_request: msg.Message | None = None
     is_waiting: bool = True
     rejected: int | None = None
@@ -199,6 +201,16 @@ class TermInOffice:
                 return moment
         return None
 
+    def answered_without_loss(self, turn: ObservedTurn) -> RunTime | None:
+        """Return `answered_by_quorum` if a heartbeat round ends in which no message to or from a quorum was lost.
+
+        Any of those messages might have been the one that confirms a read.
+        """
+        if not turn.is_heartbeat:
+            return None
+        reached = [peer for peer, link in self.links.items() if link.was_lossless(turn, peer)]
+        return self.answered_by_quorum(turn) if turn.before.is_quorum([turn.server, *reached]) else None
+
     def hears_quorum(self, turn: ObservedTurn) -> bool:
         """Return whether a quorum has answered the leader within the last half of the shortest election timeout."""
         clock, answered = turn.history.clock, self.answered_by_quorum(turn)
@@ -218,7 +230,7 @@ class TermInOffice:
             self._restart_deadlines(turn)
 
     def _note_rounds(self, turn: ObservedTurn) -> None:
-        answered = self.answered_by_quorum(turn) if self.reads and turn.is_heartbeat else None
+        answered = self.answered_without_loss(turn) if self.reads else None
         self.reads = [read for read in self.reads if not (read.is_settled(turn) or read.is_overdue(turn, answered))]
         if not turn.is_heartbeat:
             return
@@ -235,8 +247,10 @@ class TermInOffice:
     def _note_input(self, turn: ObservedTurn) -> None:
         if link := self.links.get(turn.sender or ""):
             link.heard_tick = turn.at.tick
-            if turn.is_clear and isinstance(turn.message, TO_LEADER) and turn.message.term == turn.after.term:
-                link.note_response(turn)
+            if isinstance(turn.message, TO_LEADER) and turn.message.term == turn.after.term:
+                link.confirmed = max(link.confirmed, msg.acknowledged_index(turn.message) or 0)
+                if turn.is_clear:
+                    link.note_response(turn)
         if turn.input in ("timeout", "check_quorum"):  # these inputs need not fire the leader's other timers
             for link in self.links.values():
                 link.sent_tick = link.heard_tick = turn.at.tick

@@ -96,7 +96,7 @@ def back_off(turn: Turn) -> Iterator[Due]:
     """When a follower has rejected the latest entries, the leader continues with earlier ones, or with a snapshot."""
     for peer, link in turn.leadership.links.items():
         rejected = link.rejected_after(turn) if peer in turn.replicates_to and not link.has_snapshot else None
-        if rejected is not None and rejected > turn.leadership.match_index(turn.after, peer) and turn.stays_leader:
+        if rejected and rejected > max(link.confirmed, turn.leadership.match_index(turn.after, peer)):
             requests = [sent for sent in turn.sends if sent.to == peer and isinstance(sent, msg.AppendEntries)]
             yield from (Due(request.prev_index < rejected, peer) for request in requests[:1])
 

@@ -161,7 +161,7 @@ def forward_reads(turn: Turn) -> Iterator[Due]:
 def settles_reads(turn: Turn, kind: str) -> Iterator[Due]:
     reads = [read for read in turn.leadership.reads if read.kind == kind]
     if reads and turn.stays_leader and turn.is_steady_voter(turn.server):
-        answered = turn.leadership.answered_by_quorum(turn) if turn.is_heartbeat else None
+        answered = turn.leadership.answered_without_loss(turn)
         for read in reads:
             if read.is_settled(turn) or read.is_overdue(turn, answered):
                 yield Due(read.is_settled(turn), read.request.event.server)

@@ -147,7 +147,8 @@ def shrunk_reproduction(
     if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
     start = found.saved.schedule
-    if start.setup.options.ticks:  # most faults do not depend on time, and their schedules are far shorter without it
+    # Most faults do not depend on time, and their schedules are far shorter without it.
+    if start.setup.options.ticks or any(event.do == "tick" for event in start.events):
         with suppress(*END_OF_RUN):
             untimed = without_clocks(start, replay(adapter, start._replace(down=None), "properties").cluster.executed)
             start = schedule_showing(replay(adapter, untimed), symptom) or start

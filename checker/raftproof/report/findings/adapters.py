@@ -41,7 +41,7 @@ WITHOUT_GUARDS = (properties.LINEARIZABLE_READS.name, properties.APPLIES_COMMITT
 OWN_TIMERS = "the library's own timers ran, at the same speed on all servers"
 FIRED_TIMERS = (
     "this rests on the inputs heartbeat and timeout: each server got one heartbeat per round, and a timeout when it "
-    "heard no leader. If the library owns its timers, implement only tick."
+    "heard no leader. If the library owns its timers, let ticks alone drive them."
 )
 
 EQUAL_HASHES = "states with equal hashes behave alike"

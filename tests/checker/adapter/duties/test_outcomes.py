@@ -323,3 +323,35 @@ def test_a_leader_that_awaits_a_snapshot_need_not_back_off() -> None:
             cluster.deliver(cluster.messages.latest[link])
     cluster.execute_at("transfer", "3", member="2")
     assert neglected(cluster) == []
+
+
+def test_a_refusal_that_an_acknowledgement_has_overtaken_demands_no_back_off() -> None:
+    class HidesItsIndexes(ReferenceServer):
+        def state(self) -> dict[str, Any]:
+            return {name: value for name, value in super().state().items() if name != "match"}
+
+    cluster = ScriptedCluster(adapter_of(HidesItsIndexes), "12345")
+    cluster.elect("1", "12345")
+    cluster.settle("12345")
+    requests = []
+    for _ in range(2):
+        cluster.execute_at("propose", "1")
+        requests.append(cluster.messages.latest["1", "2"])
+    responses = []
+    for request in reversed(requests):
+        cluster.deliver(request)
+        responses.append(cluster.messages.latest["2", "1"])
+    for response in reversed(responses):
+        cluster.deliver(response)
+    cluster.execute_at("heartbeat", "1")
+    assert "back-off" not in neglected(cluster)
+
+
+def test_a_read_is_not_overdue_while_each_round_loses_a_message() -> None:
+    cluster = led_by_1(ReferenceAdapter(ForgetsReads))
+    cluster.execute_at("read", "1")
+    for _ in range(5):
+        cluster.execute_at("heartbeat", "1")
+        cluster.messages.set_all_aside()
+        commits_write(cluster, "1", "123")
+    assert "serve-reads" not in neglected(cluster)
