@@ -204,16 +204,13 @@ static void dump(KitHost *host) {
 // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
 static void promises(KitHost *host) {
     (void)host; // a promise may depend on the settings of the run
-    static const char *const duties[] = {
-        "campaign-at-timeout",
-        "adopt-a-newer-term",
-        "acknowledge-all-entries",
-        "back-off",
-        "commit-in-time",
-        "append-writes",
-        "append-or-refuse-writes",
-    };
-    for (size_t i = 0; i < sizeof duties / sizeof *duties; i++) kit_promise(duties[i]);
+    kit_promise("campaign-at-timeout");
+    kit_promise("adopt-a-newer-term");
+    kit_promise("acknowledge-all-entries");
+    kit_promise("back-off");
+    kit_promise("commit-in-time");
+    kit_promise("append-writes");
+    kit_promise("append-or-refuse-writes");
 }
 
 // LIBRARY: delete the capabilities and the optional functions that it lacks.

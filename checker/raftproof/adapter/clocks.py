@@ -78,3 +78,10 @@ def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
     has_new_campaign = after.role != "follower" and (is_new_role or after.term != before.term)
     asks_for_votes = any(isinstance(message, RequestVote | PreVote) for message in step.sends)
     return "timeout" if has_new_campaign or (asks_for_votes and not step.failed_call) else None
+
+
+def has_timed_out(step: TraceStep, before: TraceState) -> bool:
+    """Return whether the step of a tick shows that the election timer has expired. A repeated vote request does not."""
+    is_same_campaign = before.role == step.state.role == "candidate" and before.term == step.state.term
+    is_retry = is_same_campaign and not any(isinstance(message, PreVote) for message in step.sends)
+    return infer_timer(step, before) in ("timeout", "check_quorum") and not is_retry

@@ -11,6 +11,7 @@ from raftproof.adapter.clocks import (
     DriftingClocks,
     TimerKind,
     duration_of,
+    has_timed_out,
     infer_timer,
 )
 from raftproof.adapter.descriptions import describe_difference, describe_event
@@ -299,7 +300,7 @@ class AdapterCluster:
             return False
         if event.hears_leader and "hears_leader" not in self.can:
             event = replace(event, hears_leader=False)
-        if event.crash_after is not None and ("crash_after" not in self.can or event.do in self.made_of_ticks):
+        if event.crash_after is not None and "crash_after" not in self.can:  # the schedule is from another adapter
             is_executed = self.execute(replace(event, crash_after=None))
             return is_executed and self.execute(ClusterEvent(event.number, "crash", event.server))
         is_duplicate = message is not None and message.id in self.messages.delivered
@@ -345,15 +346,26 @@ class AdapterCluster:
         executed = self.executed[-1]
         leads = executed.before.role == "leader"
         periods = MAX_AWAITED_TIMEOUTS if event.do == "timeout" and not leads else 1
-        tick = executed._replace(event=replace(event, do="tick"))  # it shares the lists of steps and deviations
-        for _ in range(periods * duration_of(event.do, self.clock)):
-            steps = self._ask(tick.event.request()).steps
+        tick = replace(event, do="tick", crash_after=None)
+        for left in reversed(range(periods * duration_of(event.do, self.clock))):
+            steps = self._ask(tick.request()).steps
             if steps is None:
                 raise AdapterError(f'{self.adapter.name} declares "own_timers": expected it to support "tick"')
-            before = self.states[event.server]
-            self._record(tick, steps)
-            if self.is_stopped or any(infer_timer(step, before) in ("timeout", "check_quorum") for step in steps):
+            is_last = not left or any(has_timed_out(step, self.states[event.server]) for step in steps)
+            if is_last and event.crash_after is not None:
+                steps = self._repeat_with_crash(replace(event, do="tick"))
+            self._record(executed._replace(event=tick), steps)  # the copy shares the lists of steps and deviations
+            if is_last or self.is_stopped:
                 return
+
+    def _repeat_with_crash(self, tick: ClusterEvent) -> Sequence[TraceStep]:
+        """Repeat the run, and crash within its last tick. Only now is it known that this tick fires the timer."""
+        self.requests.pop()
+        for request in self.requests:
+            self.adapter.ask(request)
+        self.crashed.add(tick.server)
+        self.clocks.stop(tick.server)
+        return self._ask(tick.request()).steps or ()
 
     def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
         """Handle a stopped server. After a failed write this counts as a crash; otherwise it is a violation."""

@@ -24,7 +24,7 @@ from raftproof.adapter.protocol import (
     failure_text,
 )
 from raftproof.adapter.recovery import recover
-from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
+from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
 from raftproof.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
@@ -379,6 +379,10 @@ def replaces_leader(cluster: CheckedCluster, leader: str, followers: list[str]) 
     for server in followers * ELECTION_ROUNDS:
         cluster.steps_of("timeout", server)
         complete(deliver_until_quiet(cluster, followers))
+        if cluster.running_leaders()[0] != leader:
+            return True
+    for server in followers:  # unlike the timeouts above, a campaign also waits for late votes
+        campaign(cluster, server, followers)
         if cluster.running_leaders()[0] != leader:
             return True
     return False

@@ -96,7 +96,7 @@ class FairSchedule(ABC):
             if message.to not in self.live or message.sender not in self.live:
                 messages.set_aside(message)
         first = len(self.cluster.executed)
-        complete(deliver_until_quiet(self.cluster, self.live, self._deliver))
+        complete(deliver_until_quiet(self.cluster, self.live, self.deliver))
         if self._may_have_backlog:
             self._may_have_backlog = False
             self._deliver_backlog()
@@ -115,10 +115,10 @@ class FairSchedule(ABC):
         delivered = len(messages.delivered)
         per_pass = QUIET_DELIVERIES * max(1, len(self.live))
         for _ in range(BACKLOG_HOPS * (len(messages.waiting) // per_pass)):
-            complete(deliver_until_quiet(self.cluster, self.live, self._deliver))
+            complete(deliver_until_quiet(self.cluster, self.live, self.deliver))
         self.backlog = len(messages.delivered) - delivered
 
-    def _deliver(self, message: msg.Message) -> None:
+    def deliver(self, message: msg.Message) -> None:
         self.cluster.deliver(message)
 
 
@@ -211,7 +211,7 @@ class FiredTimers(FairSchedule):
         configuration = self.cluster.configurations(self.cluster.logs[leader])[-1]
         return configuration.is_quorum(frozenset({leader, *self._heard[leader]}))
 
-    def _deliver(self, message: msg.Message) -> None:
+    def deliver(self, message: msg.Message) -> None:
         cluster = self.cluster
         receiver = message.to
         event = cluster.messages.delivery(message, cluster.next_number)

@@ -11,8 +11,9 @@ from raftproof.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
 from raftproof.adapter.recovery.fairness import fair_schedule
 from raftproof.adapter.recovery.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
 from raftproof.adapter.recovery.neglects import find_cause
+from raftproof.adapter.recovery.quorums import lasting_voters
 from raftproof.adapter.recovery.stability import Tenure, needless_end, undisputed_tenure
-from raftproof.adapter.schedules.macro_steps import campaign, commits_write, step_down
+from raftproof.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
 from raftproof.judgement import Violation
 from raftproof.wording import counted, listed
 from raftspec import properties
@@ -43,6 +44,9 @@ INSISTING_ROUNDS = 2
 
 SETTLING_ROUNDS = READ_ROUNDS + 3
 """The maximum number of rounds that a recovery waits for earlier requests. The leader may first have to commit."""
+
+HEARTBEAT_ROUNDS = range(1, 5)
+"""In these idle rounds, a leader's messages are heartbeats: the last commit has spread, and no server has timed out."""
 
 MAX_LOOP_EVENTS = 30
 
@@ -95,6 +99,7 @@ class Recovery:
         self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log + timeout)
         self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + timeout)
         self._round_starts: list[int] = []
+        self._has_heartbeats = False
         self._tenure: Tenure | None = None
         self._deposed: tuple[UnmetGoal, int] | None = None
         """The first violation of Leader Stability, and the position after the event that deposed the leader."""
@@ -107,17 +112,16 @@ class Recovery:
         if not (tests_leader or self._deposed):
             return None
         # The faults may still depose the first leader, but not its successor.
-        is_stable = self._stays_in_office()
-        if not is_stable:
+        if not self._stays_in_office():
             if unmet := self._pursue_goals():
                 return self._standstill(unmet)
-            is_stable = self._stays_in_office()
+            self._stays_in_office()
         if self._deposed:
             unmet, end = self._deposed
             last = self._cluster.executed[end - 1]
             has_resigned = last.message is None or last.message.term <= last.before.term
-            # If the judge's timeouts depose every idle leader, a failure detector may replace the library's heartbeats.
-            if is_stable or has_resigned or self._cluster.has_ticks:
+            # Without any heartbeats, a library has another failure detector, and the judge's timeouts prove nothing.
+            if self._has_heartbeats or has_resigned or self._cluster.has_ticks:
                 return self._standstill(unmet, end)
         return self._test_closing_request()
 
@@ -191,12 +195,17 @@ class Recovery:
         self._watch_leader()
         self._schedule.expiries.clear()  # an election timeout that has grown would outlast the test
         tenure = self._tenure
-        for _ in range(self._idle_rounds):
+        for idle_round in range(self._idle_rounds):
             if tenure is None or not self._schedule.is_recovery_owed():
                 return False
+            first = len(self._cluster.executed)
             self._run_round()
             if not tenure.lasts(self._cluster):
                 return False
+            if idle_round in HEARTBEAT_ROUNDS:
+                reached = {event.server for event in self._cluster.events[first:] if event.sender == tenure.leader}
+                voters = lasting_voters(self._cluster, tenure.leader)
+                self._has_heartbeats |= not voters.isdisjoint(reached)
         return True
 
     def _test_closing_request(self) -> Standstill | None:
@@ -211,8 +220,10 @@ class Recovery:
     def _test_transfer(self, leader: str, successor: str) -> Standstill | None:
         self._cluster.execute_at("transfer", leader, member=successor)
         self._schedule.deliver_all()
+        end = len(self._cluster.executed)
+        complete(await_votes(self._cluster, successor, self._schedule.live, self._schedule.deliver))
         if self._cluster.states[successor].role in ("candidate", "pre-candidate"):
-            return self._standstill(UnmetGoal("transfer", successor), len(self._cluster.executed))
+            return self._standstill(UnmetGoal("transfer", successor), end)
         return None
 
     def _test_change(self, leader: str, request: Mapping[str, Any]) -> Standstill | None:

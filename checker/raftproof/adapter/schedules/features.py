@@ -6,6 +6,7 @@ has no effect even there, the duty counts as promised in that trial. Reads need 
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
+from itertools import takewhile
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -18,6 +19,7 @@ from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.recovery.fairness import fair_schedule
 from raftproof.adapter.replay import END_OF_RUN, Schedule
+from raftproof.adapter.schedules.macro_steps import commits_write, complete, deliver_until_quiet
 
 TRIAL_ROUNDS = 9
 """A feature gets this many heartbeat intervals to take effect, which is just short of the assumed election timeout."""
@@ -31,9 +33,21 @@ def pass_time(cluster: AdapterCluster) -> None:
 
 
 def keeps_term_without_pre_votes(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    """A follower whose log is behind gets no pre-vote."""
     term = cluster.states[follower].term
+    is_behind = commits_write(cluster, leader, [server for server in cluster.servers if server != follower])
+    cluster.messages.set_all_aside()
     cluster.execute_at("timeout", follower)
+    if is_behind:
+        complete(deliver_until_quiet(cluster, cluster.servers))
     return cluster.states[follower].term == term
+
+
+def accepts_a_learner(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    for member in (cluster.servers[-1], follower):
+        cluster.execute_at("change", leader, member=member, to="learner")
+        pass_time(cluster)
+    return any(members.learners for members in cluster.configurations(cluster.logs[leader]))
 
 
 def accepts_a_change(cluster: AdapterCluster, leader: str, follower: str) -> bool:
@@ -45,9 +59,13 @@ def accepts_a_change(cluster: AdapterCluster, leader: str, follower: str) -> boo
 
 
 def hands_over(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    """Some server must campaign before the judge fires an election timer."""
+    first = len(cluster.executed)
     cluster.execute_at("transfer", leader, member=follower)
     pass_time(cluster)
-    return cluster.running_leaders() != [leader]
+    unaided = takewhile(lambda executed: executed.event.do != "timeout", cluster.executed[first:])
+    steps = [step for executed in unaided for step in executed.steps if step.server != leader]
+    return any(step.state.role in ("candidate", "leader") for step in steps)
 
 
 def steps_down(cluster: AdapterCluster, leader: str, follower: str) -> bool:
@@ -61,7 +79,7 @@ def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -
     for _ in ("pre-vote requests", "pre-votes", "vote requests", "votes"):
         for message in list(cluster.messages.waiting):
             cluster.execute(replace(cluster.messages.delivery(message, cluster.next_number), hears_leader=True))
-    return follower not in cluster.running_leaders()
+    return cluster.running_leaders() == [leader]
 
 
 class DeclaredFeature(NamedTuple):
@@ -73,8 +91,11 @@ class DeclaredFeature(NamedTuple):
 
 
 FEATURES = (
-    DeclaredFeature("pre_vote", (elections.ask_before_a_new_term,), keeps_term_without_pre_votes),
+    DeclaredFeature(
+        "pre_vote", (elections.ask_before_a_new_term, elections.wait_for_pre_votes), keeps_term_without_pre_votes
+    ),
     DeclaredFeature("change", (requests.accept_a_change,), accepts_a_change),
+    DeclaredFeature("learners", (requests.accept_a_change,), accepts_a_learner),
     DeclaredFeature("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
     DeclaredFeature("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
     DeclaredFeature("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
@@ -94,7 +115,7 @@ def failed_trials(
     options = ClusterOptions(pre_vote="pre_vote" in can)
     for feature in features:
         promises = tuple(duty.name for duty in feature.duties)
-        sized = setup.resized(3, spares=int(feature.capability == "change"))
+        sized = setup.resized(3, spares=int(requests.accept_a_change in feature.duties))
         with suppress(*END_OF_RUN):
             cluster = AdapterCluster(adapter, sized._replace(options=options, promises=promises), "nothing")
             recover(cluster, patience=2, tests_leader=False)

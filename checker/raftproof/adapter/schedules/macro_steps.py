@@ -18,6 +18,10 @@ from raftproof.oracle.steps import Fetch, Message, TracedEntry
 ELECTION_ATTEMPTS = 4
 """One timeout may not be enough: the server may first have to step down, or learn the current term."""
 
+QUICK_ATTEMPTS = 2
+VOTING_INTERVALS = 6
+"""The first attempts take no time. In the later ones, a candidate waits for this many heartbeat intervals."""
+
 QUIET_HEARTBEATS = 3
 """Replication ends after this many heartbeats without a visible change. Some libraries resend only now and then."""
 
@@ -111,10 +115,31 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempt
             waiting = len(cluster.messages.waiting)
             cluster.execute_at("timeout", follower)
             del cluster.messages.waiting[waiting:]
+        sent = len(cluster.messages.sent)
         cluster.execute_at("timeout", server)
         if has_won() or any(has_won() for _ in deliver_until_quiet(cluster, group)):
             return True
+        is_refused = any(getattr(message, "granted", None) is False for message in cluster.messages.sent[sent:])
+        is_patient = attempt >= QUICK_ATTEMPTS and not is_refused
+        if is_patient and any(has_won() for _ in await_votes(cluster, server, group)):
+            return True
     return False
+
+
+def await_votes(
+    cluster: AdapterCluster, candidate: str, group: Sequence[str], deliver: Callable[[Message], object] | None = None
+) -> Iterator[None]:
+    """Let time pass during a campaign, because requests and votes may leave late. Yield after each event.
+
+    An old leader gets no time, because its heartbeats would end the campaign.
+    """
+    for server in VOTING_INTERVALS * list(group):
+        if cluster.states[candidate].role not in ("candidate", "pre-candidate"):
+            return
+        if server not in cluster.crashed and cluster.states[server].role != "leader":
+            cluster.execute_at("heartbeat", server)
+            yield
+            yield from deliver_until_quiet(cluster, group, deliver)
 
 
 def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:

@@ -22,7 +22,8 @@ from tests.checker.adapter.adapters import replayed, sampled, schedule_of
 from tests.checker.adapter.duties.variants import VARIANTS, SkipsPreVote, adapter_of
 from tests.support.seeds import discover
 
-FEATURE_DUTIES = [duty.name for feature in FEATURES for duty in feature.duties]
+FEATURE_DUTIES = sorted({duty.name for feature in FEATURES for duty in feature.duties} - {"wait-for-pre-votes"})
+"""The variant for wait-for-pre-votes merely counts old grants, so its PreVote still has an effect."""
 
 
 class WithoutPromises:
@@ -47,7 +48,7 @@ def test_only_a_dead_feature_fails_its_trial(duty: str | None) -> None:
     adapter = WithoutPromises(VARIANTS[duty] if duty else ReferenceAdapter())
     trials = list(failed_trials(adapter, ClusterSetup(), capabilities_of(adapter).can, FEATURES))
     findings = [finding for trial in trials for finding in replayed(adapter, trial).findings]
-    assert [finding.rule for finding in findings] == [duty] * bool(duty)
+    assert {finding.rule for finding in findings} == {duty} - {None}
     assert all(replay_schedule(adapter, finding.main.saved).verdict == "deviates" for finding in findings)
 
 

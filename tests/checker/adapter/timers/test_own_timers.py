@@ -2,6 +2,7 @@
 
 import pytest
 
+from raftimpl.core import types as core
 from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import AdapterError, ClusterSetup
@@ -51,10 +52,26 @@ def test_no_lease_is_tested_once_a_clock_has_run_alone(can: tuple[str, ...]) -> 
     assert cluster.execute_at("read", "1") == bool(can)
 
 
-def test_a_crash_within_a_timeout_follows_its_ticks() -> None:
+@pytest.mark.parametrize(("effects", "term", "messages"), [(0, 0, 0), (1, 1, 0), (2, 1, 1)])
+def test_a_crash_within_a_timeout_hits_the_tick_that_fires_it(effects: int, term: int, messages: int) -> None:
     cluster = AdapterCluster(adapter_of(OnlyTicks), ClusterSetup())
-    cluster.execute_at("timeout", "1", crash_after=0)
-    assert (cluster.crashed, cluster.states["1"].term) == ({"1"}, 1)
+    cluster.execute_at("timeout", "1", crash_after=effects)
+    assert cluster.execute_at("restart", "1")
+    assert (cluster.states["1"].term, len(cluster.messages.sent)) == (term, messages)
+
+
+class RepeatsItsRequests(OnlyTicks):
+    def advance_clock(self) -> None:
+        super().advance_clock()
+        if self.server.role is core.Role.CANDIDATE:
+            self.host.send("2", core.RequestVote(self.server.current_term, 0, 0))
+
+
+def test_a_repeated_vote_request_does_not_end_a_timeout() -> None:
+    cluster = ScriptedCluster(adapter_of(RepeatsItsRequests))
+    for _ in range(2):
+        cluster.ask("timeout", "1")
+    assert cluster.states["1"].term == 2
 
 
 def test_a_server_needs_one_kind_of_timers() -> None:

@@ -11,6 +11,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.protocol import ClusterOptions
+from raftproof.adapter.recovery import recover
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import replay
 from raftproof.kit import Cluster
@@ -301,3 +302,43 @@ class ReturnsAtItsTimeout(ReferenceServer):
 def test_a_stall_that_a_timeout_ends_without_an_election_is_none() -> None:
     adapter = Cluster("", partial(ReturnsAtItsTimeout, Raft))
     assert after(lambda cluster: cluster.reboot("3"), adapter).cluster.violation is None
+
+
+class TiresOfHeartbeats(ReferenceServer):
+    idle_intervals = 0
+
+    def propose(self, value: str) -> None:
+        self.idle_intervals = 0
+        super().propose(value)
+
+    def heartbeat(self) -> None:
+        self.idle_intervals += 1
+        if self.idle_intervals <= 4:
+            super().heartbeat()
+
+
+def test_a_cluster_that_loses_every_idle_leader_is_not_stable() -> None:
+    assert replay(Cluster("", partial(TiresOfHeartbeats, Raft)), IDLE).standstill.goal == "stability"
+
+
+class AsksForVotesLate(ReferenceServer):
+    held: tuple[core.Output, ...] = ()
+
+    def _execute(self, outputs: Iterable[core.Output]) -> None:
+        for output in outputs:
+            if isinstance(getattr(output, "message", None), core.RequestVote):
+                self.held += (output,)
+            else:
+                super()._execute([output])
+
+    def heartbeat(self) -> None:
+        held, self.held = self.held, ()
+        super()._execute(held)
+        super().heartbeat()
+
+
+def test_a_campaign_gets_time_in_a_script_and_after_a_transfer() -> None:
+    adapter = Cluster("", partial(AsksForVotesLate, Raft))
+    cluster = ScriptedCluster(adapter, options=ClusterOptions(pre_vote=True))
+    cluster.elect("1", "123")
+    assert (recover(cluster), cluster.running_leaders()) == (None, ["2"])
