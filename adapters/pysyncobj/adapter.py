@@ -226,6 +226,11 @@ class JournalServer(PySyncObjServer):
 
     unsupported: ClassVar[Mapping[str, str]] = {}
 
+    def promises(self) -> list[str]:
+        """Return fewer duties, because the library sends nothing to a server whose connection a crash has ended."""
+        need_connections = ("campaign-at-timeout", "ask-all-voters", "announce-the-election", "send-heartbeats")
+        return [duty for duty in super().promises() if duty not in need_connections]
+
     @cached_property
     def _directory(self) -> TemporaryDirectory[str]:
         return TemporaryDirectory(prefix="pysyncobj-")

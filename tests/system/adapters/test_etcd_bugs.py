@@ -54,7 +54,7 @@ def test_the_default_suite_accepts_the_workarounds(library: str, options: tuple[
 
 
 def test_a_short_suite_finds_the_stale_read() -> None:
-    command = adapter("etcd_raft", *DEFAULTS)
+    command = adapter("etcd_raft", *DEFAULTS, "-refuse-demotions")  # the stall after a demotion would end the run first
     discover(
         lambda seed: judge_adapter(command, servers=3, effort=0.15, fail_fast=True, workers=1, seed=seed),
         lambda judgement: "Linearizable Reads" in violated(judgement),

@@ -82,12 +82,13 @@ def replicate_old_entries(cluster: ScriptedCluster) -> None:
         fits = message.prev_index <= len(cluster.logs[message.to])
         return fits and any(entry.term == term for entry in message.entries)
 
+    cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
     for _ in range(ROUNDS):
-        cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
-        is_acknowledged = acknowledging_followers(cluster) >= set(FOLLOWERS)
+        changes = cluster.changes
         pass_interval(cluster, "1", FOLLOWERS)
-        if is_acknowledged:  # more heartbeats would go unanswered, and a leader that checks its quorum would step down
-            return
+        cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
+        if cluster.changes == changes and acknowledging_followers(cluster) >= set(FOLLOWERS):
+            return  # more heartbeats would go unanswered, and a leader that checks its quorum would step down
 
 
 def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
