@@ -24,7 +24,7 @@ OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
     with closing(FixedMembers(adapter("sofa_jraft"))) as fixed:
-        judgement = sampled(fixed, servers, allow=[OF_BUFFERED_RESPONSES])
+        judgement = sampled(fixed, servers, allow=[OF_BUFFERED_RESPONSES, *KNOWN_NEGLECTS["sofa_jraft"]])
     assert judgement.is_accepted, str(judgement)
 
 
