@@ -212,7 +212,7 @@ def test_a_state_that_cannot_be_hashed_is_one_clear_error() -> None:
     assert error.endswith('the Future in WaitsInAFuture.waiting: it holds suspended code, so remove "run" from can')
 
 
-@pytest.mark.parametrize("requests", [30, 1_300, 1_500, 1_800])
+@pytest.mark.parametrize("requests", [30, 1_550, 1_750, 2_050])
 def test_the_time_limit_ends_an_exploration_at_the_next_request(requests: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each request takes a second. The limits fall into the self-check, the search, its audit, and the recoveries."""
     asked = []

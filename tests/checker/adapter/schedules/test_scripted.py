@@ -32,6 +32,7 @@ def test_a_minority_elects_no_leader() -> None:
 
 def test_a_flood_of_messages_does_not_hold_up_a_script(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.adapter.schedules.macro_steps.MAX_DELIVERIES", 1)
+    monkeypatch.setattr("raftproof.adapter.schedules.macro_steps.VOTING_INTERVALS", 0)
     with pytest.raises(InconclusiveError, match="server 1 is not elected"):
         ScriptedCluster(ReferenceAdapter()).elect("1", "123")
 
