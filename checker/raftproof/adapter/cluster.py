@@ -358,7 +358,7 @@ class AdapterCluster:
             if is_last or self.is_stopped:
                 return
 
-    def _repeat_with_crash(self, tick: ClusterEvent) -> Sequence[TraceStep]:
+    def _repeat_with_crash(self, tick: ClusterEvent) -> tuple[TraceStep, ...]:
         """Repeat the run, and crash within its last tick. Only now is it known that this tick fires the timer."""
         self.requests.pop()
         for request in self.requests:
