@@ -20,7 +20,7 @@ from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.recovery import NEEDED_REQUESTS
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import FinishedRun, replay
-from raftproof.adapter.schedules.features import doubtful_features, failed_trials
+from raftproof.adapter.suite.trials import doubtful_features, failed_trials
 from raftproof.arguments import checks_arguments
 from raftproof.findings.symptoms import REPLAY, Symptom
 from raftproof.kit import Cluster, Host, Server

@@ -5,4 +5,5 @@
 - `batches`: a few seconds of one part, for one worker. It passes each run to `collecting`, which keeps the faults.
   `tape_search` is the batch of random tapes, and `escalation` tries to turn deviations into violations.
 - `activity`: counts elections, writes and so on, to confirm that the runs did something.
+- `trials`: confirms that a declared feature has an effect.
 """

@@ -15,7 +15,6 @@ from raftproof.adapter.findings.reproductions import shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
 from raftproof.adapter.recovery import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
-from raftproof.adapter.schedules.features import failed_trials
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.escalation import recover_after_deviations, search_after_unsafe_deviations
@@ -30,6 +29,7 @@ from raftproof.adapter.suite.parts import (
 )
 from raftproof.adapter.suite.results import BatchResult, SuiteBatch
 from raftproof.adapter.suite.tape_search import TapeSearch
+from raftproof.adapter.suite.trials import failed_trials
 from raftproof.adapter.tapes.features import FAMILIES, RELATIONS, RunFeatures
 from raftproof.adapter.tapes.generator import draw_options
 from raftproof.budget import SearchProgress

@@ -12,9 +12,9 @@ from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
-from raftproof.adapter.schedules.features import DeclaredFeature
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.adapter.suite.trials import DeclaredFeature
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network

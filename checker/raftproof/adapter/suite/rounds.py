@@ -23,7 +23,6 @@ from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
-from raftproof.adapter.schedules.features import doubtful_features
 from raftproof.adapter.self_check import QuestionResult, check_adapter
 from raftproof.adapter.suite.batches import BatchRunner
 from raftproof.adapter.suite.collecting import MAX_SHRUNK_ALIKE
@@ -40,6 +39,7 @@ from raftproof.adapter.suite.parts import (
     tape_parts,
 )
 from raftproof.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
+from raftproof.adapter.suite.trials import doubtful_features
 from raftproof.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng

@@ -12,7 +12,7 @@ from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.adapter.schedules.features import FEATURES, failed_trials
+from raftproof.adapter.suite.trials import FEATURES, failed_trials
 from raftproof.findings.symptoms import DeviationKind
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.duties import promises_text
