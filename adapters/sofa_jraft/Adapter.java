@@ -116,7 +116,7 @@ final class Adapter extends TestedServer {
                 "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "keep-campaigning",
                 "grant-a-free-vote", "adopt-a-newer-term", "answer-an-old-leader", "send-heartbeats", "keep-leading",
                 "step-down-when-removed", "follow-the-leader", "acknowledge-all-entries", "announce-the-election",
-                "begin-with-a-no-op", "replicate-in-time", "send-entries-at-once", "append-writes", "pipeline-writes",
+                "begin-with-a-no-op", "replicate-in-time", "append-writes", "pipeline-writes",
                 "transfer-only-to-voters", "vote-for-a-successor");
     }
 
