@@ -9,11 +9,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.adapter.capabilities import Capabilities, capabilities_of
+from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.coverage.gaps import CodeCoverage
 from raftproof.adapter.coverage.measurement import measure_coverage
 from raftproof.adapter.coverage.recording import CoverageRecording
-from raftproof.adapter.explore.bounds import fitted, require_capable
 from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
 from raftproof.adapter.findings.reproductions import (
     deviation_symptoms,
@@ -26,7 +25,6 @@ from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
 from raftproof.adapter.starting import AdapterOrCommand, is_command, require_importable, running
-from raftproof.adapter.suite.parts import EXPLORATIONS, ExplorationPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
 from raftproof.adapter.tapes.corpus import SavedCorpus
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
@@ -39,8 +37,6 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.suite import Exploration
 from raftproof.tasks import tasks_on
 
 NEEDS_LOCAL_PROCESS = "the adapter must be a command that runs on this machine, without --ray"
@@ -54,8 +50,6 @@ def judge_adapter(
     seed: int = 0,
     servers: int | None = None,
     only: Collection[str] = (),
-    explore: Bounds | str | None = None,
-    max_states: int | None = None,
     network: Network | str | None = None,
     baseline: str | Path | None = None,
     allow: Collection[str] = (),
@@ -72,9 +66,8 @@ def judge_adapter(
     """Test a Raft library through its adapter.
 
     An adapter is a small program that lets raftproof drive the library. This function first checks the adapter itself,
-    and then tests the library with scripted scenarios, random runs and explorations (exhaustive searches of a small
-    cluster). It also checks that the cluster can recover afterwards. If you press Ctrl-C or the adapter fails, the
-    function returns what it has found so far.
+    and then tests the library with scripted scenarios and random runs. It also checks that the cluster can recover
+    afterwards. If you press Ctrl-C or the adapter fails, the function returns what it has found so far.
 
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md). For a Python library, you can
@@ -83,14 +76,10 @@ def judge_adapter(
         effort: How much testing to do: 2 is twice the default. It is measured in steps, not in time.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
-        only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". The
-            "ticks" method injects random faults while the library's own timers run. By default, all methods run.
-        explore: Run only one exploration (an exhaustive search of a small cluster), ignoring `effort`. Pass the name of
-            a built-in exploration, or a `Bounds` object that limits the number of servers, terms and so on.
-            Server IDs start at 0 in `Bounds`, but at 1 in the adapter.
-        max_states: The maximum number of states for the exploration selected by `explore`.
-        network: The kind of network, which determines the possible message faults. It also applies to `explore`.
-            Defaults to the network that the adapter declares.
+        only: The test methods to run, chosen from "self-check", "scripts", "random" and "ticks". The "ticks" method
+            injects random faults while the library's own timers run. By default, all methods run.
+        network: The kind of network, which determines the possible message faults. Defaults to the network that the
+            adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
         allow: The deviations from the specification to accept, by name, such as "campaign-as-learner".
             docs/reference/guards.md lists the names, and explains how to accept a whole group.
@@ -125,11 +114,13 @@ def judge_adapter(
     started = time.monotonic()
     require_valid_budget(effort, seed, max_seconds)
     require_valid_servers(servers)
+    if "explorations" in only:
+        raise UsageError("the judge runs no explorations: use `raftproof check --adapter COMMAND`, or `check_adapter`")
     only = [known_name("method", method, METHODS) for method in only]
     setup = ClusterSetup(seed=seed, network=network_named(network))
     methods = tuple(method for method in METHODS if method in only or not only)
     deadline = None if max_seconds is None else time.time() + max_seconds
-    plan = SuitePlan(setup, servers, effort, methods, None, accepted(baseline, allow), fail_fast, deadline)
+    plan = SuitePlan(setup, servers, effort, methods, accepted(baseline, allow), fail_fast, deadline)
     plan = replace(plan, corpus=corpus) if corpus else plan
     if not is_command(command) and workers is None and ray is None:
         workers = 1  # a debugger, a coverage tool or a mock would not see the servers in other processes
@@ -143,8 +134,6 @@ def judge_adapter(
                 return without_response(adapter, f"{error}; does the adapter flush its output after each line?")
             except InconclusiveError as error:
                 return without_response(adapter, f"{error}; see `raftproof docs reference/designs`")
-            if explore is not None:
-                plan = replace(plan, single=single_exploration(explore, capabilities, setup.network, max_states))
             suite = AdapterSuite(adapter, capabilities, plan, progress)
             suite.run(tasks, checkpoint)
         measured = code_coverage_of(suite, recording, adapter.name) if suite.results or coverage else None
@@ -183,20 +172,6 @@ def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:
     return AdapterJudgement(
         adapter.name, 0, "steps", TraceValidator.against, open_conditions=(reason,), command=adapter.name
     )
-
-
-def single_exploration(
-    explore: Bounds | str, capabilities: Capabilities, network: Network | None, max_states: int | None
-) -> ExplorationPart:
-    """Raises UsageError if the adapter cannot follow it."""
-    if isinstance(explore, Bounds):
-        bounds = replace(explore, network=network or capabilities.network)
-        require_capable(capabilities, bounds)
-        return ExplorationPart(Exploration("your bounds", bounds), None, max_states=max_states)
-    explore = known_name("exploration", explore, EXPLORATIONS)
-    exploration = fitted(EXPLORATIONS[explore], capabilities) or EXPLORATIONS[explore]
-    require_capable(capabilities, exploration.bounds)
-    return ExplorationPart(exploration, exploration.must_reach, max_states=max_states)
 
 
 @checks_arguments

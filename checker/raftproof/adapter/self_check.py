@@ -510,7 +510,7 @@ class QuestionResult:
     """If the answer is "no", the steps of the question's last run, in words."""
 
 
-def check_adapter(adapter: Adapter, setup: ClusterSetup, has_spares: bool) -> Iterator[QuestionResult]:
+def run_self_check(adapter: Adapter, setup: ClusterSetup, has_spares: bool) -> Iterator[QuestionResult]:
     """Ask all questions, with three servers. Raises NoResponseError: each question would wait as long."""
     scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
     for script, text, advice in QUESTIONS:

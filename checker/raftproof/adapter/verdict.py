@@ -1,4 +1,4 @@
-"""The adapter judge's verdict: the findings, and what was explored exhaustively, sampled or skipped."""
+"""The adapter judge's verdict: the findings, and what was tested or skipped."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -11,13 +11,12 @@ from raftproof.adapter.coverage.gaps import CodeCoverage
 from raftproof.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.duties.monitor import DutyCounts
-from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
-from raftproof.adapter.suite.parts import ExplorationPart, ProbePart, ScriptPart, SuitePart, TapePart
+from raftproof.adapter.suite.parts import ProbePart, ScriptPart, SuitePart, TapePart
 from raftproof.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
 from raftproof.adapter.tapes.corpus import SavedCorpus
@@ -25,8 +24,8 @@ from raftproof.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJu
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
-from raftproof.verdict import Verdict, report_module
-from raftproof.wording import counted, join_lines, listed
+from raftproof.verdict import report_module
+from raftproof.wording import counted, listed
 
 ENOUGH_STEPS = 30_000
 """Random runs with at least three servers show every activity many times within this number of steps."""
@@ -48,7 +47,7 @@ ALWAYS_LEFT_OUT = SkippedPart(
 
 
 class SampledPart(NamedTuple):
-    """Counts for a part of the suite that samples runs instead of exploring them exhaustively."""
+    """Counts for a part of the suite, such as a script or the probes."""
 
     name: str
     runs: int
@@ -83,7 +82,6 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     Attributes:
         command: The command that starts the adapter.
         questions: The results of the self-check, which tests the adapter itself.
-        explorations: The exhaustive searches that were started, including those that did not finish.
         sampled: Summaries of the scripted runs and the random runs.
         played: The tapes that the adapter has played in its own process, in addition to `sampled`.
         corpus: The tapes that have reached rare states. Pass it to the next run, which continues from them.
@@ -101,14 +99,11 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         idle_duties: The promised duties that never fell due, and so were not tested.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
-        is_vacuous: True if you selected a single search with the `explore` argument, and that search never reached the
-            situation that it was designed to test. The verdict is then "vacuous" instead of "accept".
     """
 
     command: str = ""
     capabilities: Capabilities | None = None
     questions: tuple[QuestionResult, ...] = ()
-    explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
     played: KitSearch = field(default_factory=KitSearch)
     corpus: SavedCorpus | None = field(default=None, repr=False)
@@ -122,7 +117,6 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     idle_duties: tuple[str, ...] = ()
     baseline: tuple[BaselineEntry, ...] = ()
     adapter_errors: tuple[str, ...] = ()
-    is_vacuous: bool = False
 
     @property
     def met_duties(self) -> tuple[str, ...]:
@@ -131,15 +125,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         neglected = {name for name, _, is_met in self.duty_counts if not is_met}
         return tuple(name for name in DUTIES if name in met - neglected)
 
-    @property
-    def _outcome(self) -> Verdict:
-        outcome = super()._outcome
-        return "vacuous" if outcome == "accept" and self.is_vacuous else outcome
-
     def _stories(self) -> str:
         report = report_module("findings.adapters").adapter_report(self)
-        unsound_hashes = [join_lines(summary.explanation) for summary in self.explorations]
-        return "\n\n".join(filter(None, [report_module("findings.text").stories_text(report), *unsound_hashes]))
+        return str(report_module("findings.text").stories_text(report))
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:
@@ -168,7 +156,6 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         capabilities=suite.capabilities,
         findings=findings,
         questions=tuple(suite.questions),
-        explorations=tuple(result.exploration for result in results if result.exploration),
         sampled=sampled_parts(results),
         played=kit_search_of(results),
         corpus=suite.corpus if any(isinstance(result.part, TapePart) for result in results) else None,
@@ -186,22 +173,18 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )
-    is_vacuous = plan.single is not None and any(each.ending == "vacuous" for each in judgement.explorations)
     return replace(
         judgement,
         open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement, errors))),
-        is_vacuous=is_vacuous,
         gaps=tuple(find_gaps(suite, judgement)),
         minor_gaps=frozenset(counted_gaps(suite, judgement)),
     )
 
 
 def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the gaps for the report's first line: what was skipped, only partly explored, or never sent."""
+    """Yield the gaps for the report's first line: what was skipped or never sent."""
     plan, can = suite.plan, suite.capabilities.can
-    if plan.single is not None:
-        yield "only one set of bounds was explored"
-    elif set(plan.methods) != set(METHODS):
+    if set(plan.methods) != set(METHODS):
         yield f"the test was limited to {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])}"
     if plan.methods == ("self-check",):
         return
@@ -211,8 +194,7 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
         yield f"{counted(unjudged, 'suspicious tape')} resembled false alarms, and went unjudged"
     if "applied" not in can:
         yield "the state machine was not checked"
-    if plan.single is None:
-        yield from coverage_gaps(suite, judgement)
+    yield from coverage_gaps(suite, judgement)
 
 
 def abandoned_runs(suite: AdapterSuite) -> int:
@@ -236,11 +218,6 @@ def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
         yield f"{counted(len(judgement.idle_duties), 'duty', 'duties')} never fell due"
     if unfinished := {str(result.part) for result in suite.results if result.left_out}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
-    complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}
-    if "explorations" in suite.plan.methods and not complete:
-        yield "no exploration finished"
-    elif len(complete) < len(suite.explorations):
-        yield f"only {len(complete)} of {len(suite.explorations)} explorations finished"
 
 
 def deviations_of(
@@ -262,8 +239,7 @@ def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
     parts: dict[str, list[BatchResult]] = {}
     for result in results:
         if result.runs:
-            name = "behaviours of the explorations" if isinstance(result.part, ExplorationPart) else str(result.part)
-            parts.setdefault(name, []).append(result)
+            parts.setdefault(str(result.part), []).append(result)
     return tuple(
         SampledPart(name, sum(r.runs for r in own), sum(r.recoveries for r in own), sum(r.requests for r in own))
         for name, own in parts.items()
@@ -284,9 +260,8 @@ def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
 def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
     unsupported = {do: reason for result in suite.results for do, reason in result.unsupported.items()}
     unseen = find_unseen_inputs(inputs, suite.capabilities, unsupported)
-    # The self-check chooses no random inputs, and the inputs of a single exploration are defined by its bounds.
-    has_drawn = bool(inputs) and suite.plan.single is None
-    return tuple(input for input in unseen if has_drawn or input.reason in ("not declared", "unsupported"))
+    # The self-check chooses no random inputs.
+    return tuple(input for input in unseen if inputs or input.reason in ("not declared", "unsupported"))
 
 
 def idle_duties(suite: AdapterSuite, counts: DutyCounts) -> tuple[str, ...]:
@@ -307,7 +282,6 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     for each in [each for each in judgement.questions if each.answer == "no"] or judgement.questions:
         if each.answer in ("no", "not_asked"):
             yield f'the adapter did not pass the self-check question "{each.question}"'
-    yield from undecided_explorations(suite, judgement)
     runs = sum(result.runs for result in suite.results)
     if 2 * abandoned_runs(suite) > runs and all(deviation.is_allowed for deviation in judgement.deviations):
         yield f"{abandoned_runs(suite):,} of {counted(runs, 'run')} could not be checked to the end"
@@ -320,7 +294,7 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
     if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):
         yield f"random tapes: {refusals[0]}"
-    is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)
+    is_tested = any(result.runs and not result.left_out for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next(
             (f"{result.part}: {result.left_out}" for result in suite.results),
@@ -336,28 +310,15 @@ def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
         yield f"the adapter played {counted(played.tapes, 'tape')} without a single step"
 
 
-def undecided_explorations(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the reasons why explorations leave the verdict undecided.
-
-    An exploration does so if it is unsound, or if it was the only one requested and did not finish.
-    """
-    for exploration in judgement.explorations:
-        if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
-            yield exploration.reason
-        elif suite.plan.single and exploration.ending == "finding" and not judgement.findings:
-            # An allowed deviation is not reported as a finding, but it can still end the search.
-            yield f"the exploration stopped before it was complete: {exploration.reason}"
-
-
 def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
     """Yield a reason for an inconclusive verdict for each method that --only selected, but that ran no tests.
 
     Without --only, the suite runs whatever the adapter supports, so a method that did not run is merely a gap.
     """
     plan = suite.plan
-    if plan.single is not None or set(plan.methods) == set(METHODS):
+    if set(plan.methods) == set(METHODS):
         return
-    ran = {method_of(result.part) for result in suite.results if result.exploration or result.runs}
+    ran = {method_of(result.part) for result in suite.results if result.runs}
     for method in plan.methods:
         if method not in (*ran, "self-check"):
             yield f"--only {method} tested nothing, because none of its tests suits this adapter and cluster size"
@@ -366,8 +327,6 @@ def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
 def method_of(part: SuitePart) -> Method | None:
     if isinstance(part, TapePart):
         return "ticks" if part.setup.options.ticks else "random"
-    if isinstance(part, ExplorationPart):
-        return "explorations"
     return "scripts" if isinstance(part, ScriptPart | ProbePart) else None
 
 
@@ -398,20 +357,12 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     if "applied" not in can:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
     yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
-    if "run" not in can:
-        reason = "the library owns its timers" if "own_timers" in can else 'the adapter has no state hash ("run")'
-        yield SkippedPart("explorations", reason)
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
         for (members, spares), reason in sorted(result.refused_sizes.items()):
             yield SkippedPart(f"random tapes with {ClusterSetup().resized(members, spares)}", reason)
         if result.left_out or result.error:
             yield SkippedPart(f"{'the rest of ' if result.runs else ''}{result.part}", result.left_out or result.error)
-    explored = {result.part.exploration.name for result in suite.results if isinstance(result.part, ExplorationPart)}
-    unexplored = [each.name for each in suite.explorations if each.name not in explored]
-    if unexplored and not suite.early_end:
-        advice = "raise --effort, or use --exploration NAME"
-        yield SkippedPart("exhaustive searches that need a higher --effort", f"{', '.join(unexplored)} ({advice})")
     if any(isinstance(result.part, TapePart) for result in suite.results) and (missing := never_happened(suite)):
         yield SkippedPart("events that never happened", ", ".join(missing))
     yield ALWAYS_LEFT_OUT
@@ -421,12 +372,7 @@ def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     plan = suite.plan
     if suite.early_end:
         yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
-    if plan.single is not None:
-        yield SkippedPart(
-            "the default suite (scripted scenarios, random runs, and further explorations)",
-            "only one exploration was selected",
-        )
-    elif skipped := [method for method in METHODS if method not in plan.methods]:
+    if skipped := [method for method in METHODS if method not in plan.methods]:
         yield SkippedPart(f"the test phases that --only skipped ({listed(skipped)})")
     if plan.servers is not None:
         yield SkippedPart(f"clusters that do not begin with {counted(plan.servers, 'server')}")

@@ -93,23 +93,20 @@ BOUND_OPTIONS = {
 
 
 def with_bounds(
-    defaults: Mapping[str, Any], without: Collection[str] = (), is_last: bool = False
+    defaults: Mapping[str, Any], without: Collection[str] = ()
 ) -> Callable[[CommandFunction], CommandFunction]:
     """Add the options to a command, before its own. It receives their values in its last parameter, `**bound_options`.
 
     Args:
         defaults: The defaults that differ from those of `Bounds`.
         without: The names of the bounds that make no sense for the command.
-        is_last: Whether the options follow its own instead.
     """
 
     def add_options(command: CommandFunction) -> CommandFunction:
         fields_by_name = {field.name: field for field in fields(Bounds)}
         added = [parameter_for(fields_by_name[name], defaults) for name in BOUND_OPTIONS if name not in without]
         *own, _bound_options = signature(command).parameters.values()
-        parameters = [
-            each.replace(kind=Parameter.KEYWORD_ONLY) for each in ((*own, *added) if is_last else (*added, *own))
-        ]
+        parameters = [each.replace(kind=Parameter.KEYWORD_ONLY) for each in (*added, *own)]
         command.__signature__ = Signature(parameters)  # type: ignore[attr-defined]
         return command
 

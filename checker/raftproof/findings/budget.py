@@ -6,6 +6,8 @@ from raftproof.errors import UsageError
 
 MAX_EFFORT = 1_000
 
+OUT_OF_TIME = "the time limit was reached"
+
 
 class SuiteProgress(NamedTuple):
     """A line about a running suite. `is_news`: it announces a finding, and should not be dropped."""

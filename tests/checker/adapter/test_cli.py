@@ -31,7 +31,7 @@ def test_a_correct_adapter_is_accepted(capsys: Capture) -> None:
     assert judge(REFERENCE, "--effort", "0.002", "--servers", "1", "--workers", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["unit"], document["violation"]) == ("accept", "steps", None)
-    assert all(document["details"][part] for part in ("questions", "explorations", "sampled", "left_out"))
+    assert all(document["details"][part] for part in ("questions", "sampled", "left_out"))
 
 
 @pytest.mark.thorough
@@ -133,12 +133,8 @@ def test_a_bad_file_gets_one_line(text: str | None, complaint: str, tmp_path: Pa
         ("--rules mine:Raft", "expected either the COMMAND"),
         ("--replay x --effort 2", "--replay cannot be combined with --effort"),
         ("--replay x --only random", "--replay cannot be combined with --only"),
-        ("--replay x --terms 2", "--replay cannot be combined with --terms"),
         ("--replay x --seed 0", "--replay cannot be combined with --seed"),
-        ("--exploration reads --crash-points", "--exploration cannot be combined with --crash-points"),
-        ("--exploration reads --servers 3", "--exploration cannot be combined with --servers"),
-        ("--terms 2 --effort 2", "--terms cannot be combined with --effort"),
-        ("--max-states 9", "--max-states is for one exploration"),
+        ("--only explorations", "use `raftproof check --adapter COMMAND`"),
     ],
 )
 def test_invalid_options_get_one_line(options: str, complaint: str, capsys: Capture) -> None:

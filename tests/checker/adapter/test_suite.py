@@ -50,8 +50,8 @@ def test_the_report_names_missing_capabilities() -> None:
     judgement = sampled(Changed(plain), only=())
     assert judgement.is_accepted, str(judgement)
     assert ("removal of the leader", "not declared", 'capability "change"') in judgement.unseen_inputs
-    assert any("no state hash" in line for line in judgement.left_out)
-    for gap in ("but the state machine was not checked", "membership changes or reads", "no exploration finished"):
+    assert not any("hash" in line for line in judgement.left_out)
+    for gap in ("but the state machine was not checked", "membership changes or reads"):
         assert gap in judgement.headline
 
 
@@ -252,18 +252,18 @@ def test_an_adapter_for_single_servers_only_is_not_accepted() -> None:
 
 
 def test_a_requested_method_that_cannot_run_is_an_open_condition() -> None:
-    def without_state_hash(request: Mapping[str, Any], ask: Ask) -> Any:
+    def without_ticks(request: Mapping[str, Any], ask: Ask) -> Any:
         response = ask(request)
         if request["do"] == "begin":
-            return response | {"can": [name for name in response["can"] if name != "run"]}
+            return response | {"can": [name for name in response["can"] if name != "tick"]}
         return response
 
-    judgement = sampled(Changed(without_state_hash), 100, only=["random", "explorations"], servers=1)
+    judgement = sampled(Changed(without_ticks), 100, only=["random", "ticks"], servers=1)
     assert judgement.verdict == "inconclusive"
-    assert judgement.inconclusive_reason.startswith("--only explorations tested nothing")
+    assert judgement.inconclusive_reason.startswith("--only ticks tested nothing")
 
 
-def test_progress_is_shown_during_an_exploration(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_progress_is_shown_during_a_batch(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.adapter.suite.collecting.REQUESTS_PER_PROGRESS", 1)
     texts = []
 
@@ -271,5 +271,5 @@ def test_progress_is_shown_during_an_exploration(monkeypatch: pytest.MonkeyPatch
         texts.append(progress.text)
         raise KeyboardInterrupt
 
-    judge_adapter(ReferenceAdapter(), only=["explorations"], effort=0.001, progress=interrupt)
-    assert texts[0].endswith('now: exploration "one server"')
+    judge_adapter(ReferenceAdapter(), only=["random"], effort=0.001, progress=interrupt)
+    assert texts[0].endswith("now: random tapes")

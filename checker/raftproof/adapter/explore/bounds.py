@@ -8,7 +8,8 @@ from raftproof.adapter.protocol import server_names
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.suite import Exploration
+from raftproof.raft.suite import BY_HAND, Exploration
+from raftproof.raft.suite.explorations import FIVE_SERVER_ELECTIONS, for_writes_among
 
 SUBJECTS = {
     "reads": "read",
@@ -30,6 +31,45 @@ OF_OUR_CORE = ("saved_commits", "lost_entries", "redundant_changes", "batch_byte
 
 FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
 """Each network has the faults of those before it."""
+
+LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
+"""Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
+
+EXPLORATIONS = {
+    exploration.name: exploration.restricted()
+    for exploration in (*BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))
+    if exploration is not FIVE_SERVER_ELECTIONS
+}
+"""An adapter is not explored term by term, so it needs the restrictions. Scripts and random runs cover elections among
+five servers."""
+
+FIRST_EXPLORATIONS = (
+    "one server",
+    "reads of a removed leader",
+    "snapshots",
+    "a removal and a restart",
+    "liveness",
+    "crash points",
+    "learners",
+    "flow control",
+    "joint consensus",
+    "lost snapshots",
+    "late snapshots",
+    "reads of a deposed leader",
+    "learners and snapshots",
+    "PreVote",
+    "writes with 7 voters",
+    "replication",
+    "five servers",
+    "members and crashes",
+    "new leader",
+    "members",
+    "members from a snapshot",
+    "transfer",
+    "Figure 8",
+    "elections",
+)
+"""They reach the most for their cost. The others follow in the order of our own suite."""
 
 
 def lacking(capabilities: Capabilities, bounds: Bounds) -> dict[str, str]:
@@ -64,6 +104,14 @@ def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration 
     without = {bound: getattr(Bounds(), bound) for bound in (*missing, *OF_OUR_CORE)}
     bounds = replace(exploration.bounds, network=capabilities.network, **without)
     return Exploration(exploration.name, bounds, (*NEEDED_EVERYWHERE, *exploration.must_reach))
+
+
+def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:
+    """Return the explorations of our own suite that an adapter can follow, the most productive first."""
+    rank = {name: position for position, name in enumerate(FIRST_EXPLORATIONS)}
+    ordered = sorted(EXPLORATIONS.values(), key=lambda exploration: rank.get(exploration.name, len(rank)))
+    possible = filter(None, (fitted(exploration, capabilities) for exploration in ordered))
+    return [exploration for exploration in possible if servers in (None, exploration.bounds.servers)]
 
 
 def in_words(bounds: Bounds, capabilities: Capabilities) -> str:

@@ -23,6 +23,7 @@ from raftproof.engine import Counterexample, Result, check
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.engine.symmetry import AsymmetryError
+from raftproof.findings.budget import OUT_OF_TIME
 from raftproof.judgement import Violation
 from raftproof.model import PropertyKind
 from raftproof.oracle.errors import MalformedStepError
@@ -31,8 +32,6 @@ from raftproof.raft.bounds import Bounds
 from raftspec import properties
 
 Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash"]
-
-OUT_OF_TIME = "the time limit was reached"
 
 MAX_FURTHER_STEPS = 1_000
 """For the behaviours of an exploration that has ended at its limit."""

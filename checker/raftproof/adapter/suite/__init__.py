@@ -1,6 +1,6 @@
 """The default test suite of `raftproof judge adapter`, which runs all test methods within one budget.
 
-- `parts`: the scripts, the probes, the random tapes, and the explorations.
+- `parts`: the scripts, the probes, and the random tapes.
 - `rounds`: divides the budget among the parts, and adds up the `results`.
 - `batches`: a few seconds of one part, for one worker. It passes each run to `collecting`, which keeps the faults.
   `tape_search` is the batch of random tapes, and `escalation` tries to turn deviations into violations.

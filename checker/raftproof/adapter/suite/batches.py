@@ -5,12 +5,11 @@ The result depends only on the batch's fields and on the adapter.
 
 import math
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import cycle, takewhile
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.findings.reproductions import shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
 from raftproof.adapter.recovery import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
@@ -20,7 +19,6 @@ from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.escalation import recover_after_deviations, search_after_unsafe_deviations
 from raftproof.adapter.suite.parts import (
     SCRIPTS,
-    ExplorationPart,
     FeaturePart,
     ProbePart,
     ScriptPart,
@@ -32,28 +30,17 @@ from raftproof.adapter.suite.tape_search import TapeSearch
 from raftproof.adapter.suite.trials import failed_trials
 from raftproof.adapter.tapes.features import FAMILIES, RELATIONS, RunFeatures
 from raftproof.adapter.tapes.generator import draw_options
-from raftproof.budget import SearchProgress
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
-
-BEHAVIOURS = 50
-"""The behaviours of an exploration that are judged as runs, and from whose states recoveries begin."""
 
 
 class BatchRunner:
-    """Executes a batch. It calls `while_busy` regularly, and `progress` during the search of an exploration."""
+    """Executes a batch. It calls `while_busy` regularly."""
 
-    def __init__(
-        self,
-        adapter: Adapter,
-        batch: SuiteBatch,
-        progress: Callable[[SearchProgress], None] | None = None,
-        while_busy: Callable[[], None] | None = None,
-    ) -> None:
+    def __init__(self, adapter: Adapter, batch: SuiteBatch, while_busy: Callable[[], None] | None = None) -> None:
         self._runs = RunCollector(adapter, batch, while_busy)
         self.result = self._runs.result
         self._adapter = self._runs.adapter
         self._batch = batch
-        self._progress = progress
 
     def run(self) -> BatchResult:
         """After KeyboardInterrupt, `result` has the faults so far."""
@@ -83,8 +70,6 @@ class BatchRunner:
                     self._runs.add(replay(self._adapter, schedule))
             case TapePart():
                 TapeSearch(self._runs, part).run()
-            case ExplorationPart():
-                self._run_exploration(part)
             case ShrinkingPart():
                 self._shrink(part)
 
@@ -120,7 +105,7 @@ class BatchRunner:
         except (StoppedError, AdapterError):
             self._runs.add(FinishedRun(cluster))  # the replay may not show it again
         self.result.cluster_sizes.add(len(setup.members))
-        self._run_schedules([Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events))])
+        self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
     def _run_probes(self, part: ProbePart) -> None:
         """Run each probe with random options. Its recovery lets the duties fall due that take some heartbeats."""
@@ -138,42 +123,22 @@ class BatchRunner:
             self.result.cluster_sizes.add(probe.members)
             runs.add_run(FinishedRun(cluster, standstill))
 
-    def _run_exploration(self, part: ExplorationPart) -> None:
-        name, bounds, *_ = part.exploration
-        batch = self._batch
-        search = LibraryExploration(
-            self._adapter, bounds, batch.knowledge.guards, part.must_reach, part.max_steps, batch.deadline
-        )
-        try:
-            summary = search.explore(name, max_states=part.max_states, progress=self._progress)
-        finally:
-            for run in search.runs:
-                self._runs.add(run)
-        self.result.exploration = summary
-        if summary.ending not in ("finding", "unsound hash") and not self._runs.is_late():
-            behaviours = search.behaviours(BEHAVIOURS, self._batch.seed)
-            self.result.requests = 0  # explorations have a budget of their own
-            self._run_schedules(behaviours)
-
-    def _run_schedules(self, schedules: Sequence[Schedule]) -> None:
-        """Judge some schedules, and then spend the batch's budget on recoveries from their rarest states."""
+    def _run_schedule(self, schedule: Schedule) -> None:
+        """Judge a schedule, and then spend the batch's budget on recoveries from its rarest states."""
         runs = self._runs
         hits: Counter[int] = Counter()
         starts: dict[int, Schedule] = {}
-        blocked = []
-        for schedule in schedules:
-            cluster = AdapterCluster(self._adapter, schedule.setup)
-            features = RunFeatures(cluster)
-            with suppress(*END_OF_RUN):
-                for _ in replayed_events(cluster, schedule.events):
-                    for feature in features.of_event(cluster.executed[-1]):
-                        hits[feature] += feature % FAMILIES == RELATIONS
-                        starts.setdefault(feature, Schedule(schedule.setup, tuple(cluster.events)))
-            runs.add_run(FinishedRun(cluster))
-            if cluster.violation is None and find_blocked_set(cluster):
-                blocked.append(schedule)
+        cluster = AdapterCluster(self._adapter, schedule.setup)
+        features = RunFeatures(cluster)
+        with suppress(*END_OF_RUN):
+            for _ in replayed_events(cluster, schedule.events):
+                for feature in features.of_event(cluster.executed[-1]):
+                    hits[feature] += feature % FAMILIES == RELATIONS
+                    starts.setdefault(feature, Schedule(schedule.setup, tuple(cluster.events)))
+        runs.add_run(FinishedRun(cluster))
+        blocked = [schedule] if cluster.violation is None and find_blocked_set(cluster) else []
         budget = self.result.cost + self._batch.requests
-        rarest = dict.fromkeys([*blocked[:1], *(starts[feature] for feature, _ in reversed((+hits).most_common()))])
+        rarest = dict.fromkeys([*blocked, *(starts[feature] for feature, _ in reversed((+hits).most_common()))])
         for start in takewhile(lambda _: runs.may_go_on(budget), cycle(rarest)):
             self._recover_from(start)
 

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.adapter.capabilities import Capabilities
-from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
@@ -18,9 +17,6 @@ from raftproof.adapter.suite.trials import DeclaredFeature
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.suite import BY_HAND, Exploration
-from raftproof.raft.suite.explorations import FIVE_SERVER_ELECTIONS, for_writes_among
 
 
 class Script(NamedTuple):
@@ -47,45 +43,6 @@ SCRIPTS: Mapping[str, Script] = {
 
 EFFORT_FOR_ALL_PROBES = 0.4
 PROBES_PER_BATCH = 50
-
-LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
-"""Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
-
-EXPLORATIONS = {
-    exploration.name: exploration.restricted()
-    for exploration in (*BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))
-    if exploration is not FIVE_SERVER_ELECTIONS
-}
-"""An adapter is not explored term by term, so it needs the restrictions. Scripts and random runs cover elections among
-five servers."""
-
-FIRST_EXPLORATIONS = (
-    "one server",
-    "reads of a removed leader",
-    "snapshots",
-    "a removal and a restart",
-    "liveness",
-    "crash points",
-    "learners",
-    "flow control",
-    "joint consensus",
-    "lost snapshots",
-    "late snapshots",
-    "reads of a deposed leader",
-    "learners and snapshots",
-    "PreVote",
-    "writes with 7 voters",
-    "replication",
-    "five servers",
-    "members and crashes",
-    "new leader",
-    "members",
-    "members from a snapshot",
-    "transfer",
-    "Figure 8",
-    "elections",
-)
-"""They reach the most for their cost. The others follow in the order of our own suite."""
 
 
 class ScriptPart(NamedTuple):
@@ -134,18 +91,6 @@ class TapePart(NamedTuple):
         return TapeGenerator(self.capabilities, self.setup, self.members, rng)
 
 
-class ExplorationPart(NamedTuple):
-    """An exhaustive exploration. Without `must_reach`, it needs all reachability properties."""
-
-    exploration: Exploration
-    must_reach: tuple[str, ...] | None
-    max_steps: int | None = None
-    max_states: int | None = None
-
-    def __str__(self) -> str:
-        return f'exploration "{self.exploration.name}"'
-
-
 class ShrinkingPart(NamedTuple):
     """The shrinking of a run that another part has found. A schedule that is still long may exceed its budget."""
 
@@ -156,7 +101,7 @@ class ShrinkingPart(NamedTuple):
         return "shrinking"
 
 
-SuitePart = ScriptPart | ProbePart | FeaturePart | TapePart | ExplorationPart | ShrinkingPart
+SuitePart = ScriptPart | ProbePart | FeaturePart | TapePart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
@@ -186,11 +131,3 @@ def tape_parts(
         yield TapePart(setup, servers, capabilities)
     if "ticks" in methods and "tick" in capabilities.can:
         yield TapePart(setup._replace(options=ClusterOptions(ticks=True)), servers, capabilities)
-
-
-def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:
-    """Return the explorations of our own suite that an adapter can follow, the most productive first."""
-    rank = {name: position for position, name in enumerate(FIRST_EXPLORATIONS)}
-    ordered = sorted(EXPLORATIONS.values(), key=lambda exploration: rank.get(exploration.name, len(rank)))
-    possible = filter(None, (fitted(exploration, capabilities) for exploration in ordered))
-    return [exploration for exploration in possible if servers in (None, exploration.bounds.servers)]

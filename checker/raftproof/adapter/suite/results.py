@@ -7,7 +7,6 @@ from typing import Literal, NamedTuple
 
 from raftproof.adapter.coverage.inputs import InputCounts
 from raftproof.adapter.duties.monitor import DutyCounts
-from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
@@ -100,7 +99,6 @@ class BatchResult:
     corpus: Corpus | None = None
     unsupported: dict[str, str] = field(default_factory=dict)
     refused_sizes: dict[tuple[int, int], str] = field(default_factory=dict)
-    exploration: ExplorationSummary | None = None
     left_out: str = ""
     error: str = ""
     is_silent: bool = False

@@ -17,23 +17,20 @@ from typing import Literal, get_args
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.duties.monitor import DutyCounts
-from raftproof.adapter.explore.search import OUT_OF_TIME
 from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
-from raftproof.adapter.self_check import QuestionResult, check_adapter
+from raftproof.adapter.self_check import QuestionResult, run_self_check
 from raftproof.adapter.suite.batches import BatchRunner
 from raftproof.adapter.suite.collecting import MAX_SHRUNK_ALIKE
 from raftproof.adapter.suite.parts import (
-    ExplorationPart,
     FeaturePart,
     ProbePart,
     ShrinkingPart,
     SuitePart,
     TapePart,
-    explorations_for,
     probe_parts,
     script_parts,
     tape_parts,
@@ -41,16 +38,15 @@ from raftproof.adapter.suite.parts import (
 from raftproof.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
 from raftproof.adapter.suite.trials import doubtful_features
 from raftproof.adapter.tapes.corpus import SavedCorpus, to_saved
-from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.engine.simulation.walks import seed_of_walk
-from raftproof.findings.budget import SuiteProgress
+from raftproof.findings.budget import OUT_OF_TIME, SuiteProgress
 from raftproof.findings.merging import Finding, merge_findings
 from raftproof.findings.symptoms import VIOLATIONS
 from raftproof.oracle.errors import NoResponseError
 from raftproof.tasks import BEFORE_WORKER_EXITS, Tasks
 
-Method = Literal["self-check", "scripts", "random", "ticks", "explorations"]
+Method = Literal["self-check", "scripts", "random", "ticks"]
 
 METHODS: tuple[Method, ...] = get_args(Method)
 
@@ -92,38 +88,19 @@ MAX_OVERSPENDING = 3
 FAIL_FAST = "--fail-fast"
 
 SCRIPT_REQUESTS = 600
-EXPLORATION_REQUESTS = 2_500
-"""For the recoveries from the states of a script, and from those of an exploration."""
+"""For the recoveries from the states of a script."""
 
 PROBE_BATCHES_PER_ROUND = 4
-
-EXPLORED_STEPS = 70_000
-EXPLORED_STEPS_WITH_PLAY = 20_000
-"""The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server.
-
-If the adapter plays tapes by itself, these reach the same states far sooner (docs/design/scheduler.md)."""
-
-EXPLORATIONS_PER_ROUND = 6
-LARGEST_EXPLORATION = 1 / 10
-"""The share of their budget after which one exploration ends."""
-
-MIN_EXPLORED_STEPS = 2_000
-MAX_EXPLORED_STEPS = 100_000
-"""The limits for one exploration with any effort. The second bounds its memory."""
-
-STATES_PER_STEP = 4
-"""The limit of an exploration's states, for each step that it may ask for."""
 
 
 @dataclass(frozen=True)
 class SuitePlan:
-    """The arguments of `judge_adapter`. `single` replaces all parts."""
+    """The arguments of `judge_adapter`."""
 
     setup: ClusterSetup
     servers: int | None = None
     effort: float = 1.0
     methods: tuple[Method, ...] = METHODS
-    single: ExplorationPart | None = None
     baseline: tuple[BaselineEntry, ...] = ()
     fail_fast: bool = False
     deadline: float | None = None
@@ -153,7 +130,6 @@ class AdapterSuite:
         questions: The answers of the self-check.
         results: The results of the finished batches, in the order of the plan. After each round, those of the probes
             and of each kind of tapes are added up, so that a long run needs no more memory than a short one.
-        explorations: Those that the adapter can follow. The budget may not suffice for all.
         restored_features: The number of features in the corpus from which the suite has continued.
         early_end: Why the suite has ended before its budget was spent.
     """
@@ -165,8 +141,6 @@ class AdapterSuite:
         self.plan = plan
         self.questions: list[QuestionResult] = []
         self.results: list[BatchResult] = []
-        explores = "explorations" in plan.methods and "run" in capabilities.can and plan.single is None
-        self.explorations = explorations_for(capabilities, plan.servers) if explores else []
         self.early_end = ""
         self._adapter = adapter
         self._progress = progress
@@ -227,7 +201,7 @@ class AdapterSuite:
             if "self-check" in self.plan.methods:
                 self._progress(SuiteProgress("testing the adapter"))
                 has_spares = "change" in self.capabilities.can
-                for answer in check_adapter(self._adapter, self.plan.setup, has_spares):
+                for answer in run_self_check(self._adapter, self.plan.setup, has_spares):
                     self.questions.append(answer)
                     if answer.answer == "no":
                         self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
@@ -270,18 +244,13 @@ class AdapterSuite:
     def _rounds(self) -> Iterator[list[tuple[SuitePart, int]]]:
         """Yield the parts of each round, with their budgets."""
         plan = self.plan
-        if plan.single is not None:
-            yield [(plan.single, EXPLORATION_REQUESTS)]
-            return
         scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
         parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
         has_probes = "scripts" in plan.methods
         probes = iter(probe_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_probes else ())
         for number in count():
             parts += [(part, SCRIPT_REQUESTS) for part in islice(probes, PROBE_BATCHES_PER_ROUND)]
-            sampled = list(self._sampling(number))
-            # Explorations take longest, so they begin a round. The first round is for shallow bugs.
-            parts += [*(self._next_explorations() if number or not sampled else ()), *sampled]
+            parts += self._sampling(number)
             if not parts:
                 break
             yield parts
@@ -343,19 +312,6 @@ class AdapterSuite:
                 if result.faults.get(signature) is found:
                     result.chosen.add(signature)
             yield ShrinkingPart(found, SHRINK_REQUESTS if is_new else 0)
-
-    def _next_explorations(self) -> list[tuple[SuitePart, int]]:
-        done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
-        summaries = [result.exploration for result in done if result.exploration]
-        budget = (EXPLORED_STEPS_WITH_PLAY if "play" in self.capabilities.can else EXPLORED_STEPS) * self.plan.effort
-        max_steps = min(MAX_EXPLORED_STEPS, max(MIN_EXPLORED_STEPS, round(LARGEST_EXPLORATION * budget)))
-        spent = sum(max(each.library_steps, each.states // STATES_PER_STEP) for each in summaries)
-        if any(each.ending == "unsound hash" for each in summaries) or spent >= budget:
-            return []
-        number = min(EXPLORATIONS_PER_ROUND, 1 + int((budget - spent) // max_steps))
-        chosen = self.explorations[len(done) :][:number]
-        parts = [ExplorationPart(each, each.must_reach, max_steps, STATES_PER_STEP * max_steps) for each in chosen]
-        return [(part, EXPLORATION_REQUESTS) for part in parts]
 
     # One round
 
@@ -422,10 +378,7 @@ class AdapterSuite:
                 yield batch, result or BatchResult(batch.part, error="its worker process died")
             return
         for batch in batches:
-            if self.plan.single:
-                runner = BatchRunner(adapter, batch, progress=self._show_search)
-            else:
-                runner = BatchRunner(adapter, batch, while_busy=partial(self._show_busy, batch.part))
+            runner = BatchRunner(adapter, batch, while_busy=partial(self._show_busy, batch.part))
             try:
                 runner.run()
             except KeyboardInterrupt:
@@ -438,9 +391,6 @@ class AdapterSuite:
         seconds = time.monotonic() - self._started
         self._progress(SuiteProgress(f"{share:.0%} of the budget after {seconds:.0f} s, now: {part}"))
 
-    def _show_search(self, progress: SearchProgress) -> None:
-        self._progress(SuiteProgress(f"{progress.states:,} states so far, {progress.frontier:,} to explore"))
-
     def _report(self, result: BatchResult) -> None:
         """Announce new findings, and decide whether the suite must end."""
         findings = self.findings() if result.faults else []
@@ -449,11 +399,10 @@ class AdapterSuite:
                 self._announced.add(finding.main.symptom.broad)
                 prefix = "finding: " if finding.kind in VIOLATIONS else ""
                 self._progress(SuiteProgress(prefix + finding.main.title, is_news=True))
-        explored = sum(each.exploration is not None for each in self.results)
         share = min(1, self._spent / (REQUESTS * self.plan.effort))
         steps = sum(each.requests + each.played_steps for each in self.results)
         stage = "shrinking the last findings" if share == 1 and result.shrunk else f"{share:.0%} of the budget"
-        self._progress(SuiteProgress(f"{stage}: {steps:,} steps, {explored} explorations done"))
+        self._progress(SuiteProgress(f"{stage}: {steps:,} steps"))
         if result.is_silent and (not result.hangs or sum(each.hangs for each in self.results) >= MAX_HANGS):
             self.early_end = self.early_end or result.error or "the adapter did not respond in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):

@@ -8,15 +8,13 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.adapter.api import judge_adapter, replay_schedule
-from raftproof.adapter.explore.bounds import OF_OUR_CORE
 from raftproof.adapter.findings.baseline import extend_baseline, read_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
-from raftproof.adapter.protocol import server_names
 from raftproof.adapter.suite.rounds import METHODS
 from raftproof.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_bounds, parse_network, restrict_bounds, with_bounds
+from raftproof.cli.bounds import parse_network
 from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
@@ -25,7 +23,6 @@ from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
 from raftproof.imports import interpreter_command
-from raftproof.raft.bounds import Bounds
 from raftproof.raft.rules import variant_name, variant_options
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.duties import promises_text
@@ -33,8 +30,7 @@ from raftproof.wording import counted
 
 REFERENCE_ADAPTER = "raftproof.adapter.reference"
 
-
-SINGLE = o.OptionGroup("A single exploration instead of the suite (any bound below also selects one)")
+CONFLICTS = {"replay": ["effort", "only", "servers", "seed", "network", "coverage"]}
 
 COMMAND = typer.Argument(
     metavar="COMMAND",
@@ -51,12 +47,9 @@ ONLY = SUITE.option(
     "METHOD",
     f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, and "
     "`scripts` plays classic Raft scenarios. `random` and `ticks` inject random faults; `ticks` also runs the "
-    "library's own timers. `explorations` searches the states of small clusters.",
+    "library's own timers.",
 )
-SERVERS = SUITE.option(
-    "N",
-    "Test only clusters that start with N servers. [default: 1 to 7, or 3 if you set a bound such as --terms]",
-)
+SERVERS = SUITE.option("N", "Test only clusters that start with N servers. [default: 1 to 7]")
 SEED = SUITE.option("N", "The random seed. With the same seed and saved corpus, raftproof sends the same requests.")
 BASELINE = JUDGING.option(
     "FILE",
@@ -79,13 +72,6 @@ COVERAGE = o.OUTPUT.option(
     "Report which code in this Python package never ran (repeatable). For a Go library, build the adapter with "
     "`go build -cover` instead.",
 )
-EXPLORATION = SINGLE.option(
-    "NAME",
-    "Run only the exhaustive search with this name. Each search explores every state of one small cluster. To see the "
-    "names, do a full run with --verbose.",
-)
-MAX_STATES = SINGLE.option("N", "Stop the exploration after this many states.")
-CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
 TIMEOUT = o.LIMITS.option(
     "SECONDS",
     "How long to wait for each response from the adapter. Time that the adapter spends waiting for a CPU does not "
@@ -93,7 +79,6 @@ TIMEOUT = o.LIMITS.option(
 )
 
 
-@with_bounds({"writes": 2, "crashes": 2}, without=("servers", "network", *OF_OUR_CORE), is_last=True)
 def adapter(
     context: typer.Context,
     command: Annotated[str | None, COMMAND] = None,
@@ -118,25 +103,20 @@ def adapter(
     timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
     workers: o.WorkersOption = None,
     ray: o.RayOption = None,
-    exploration: Annotated[str | None, EXPLORATION] = None,
-    max_states: Annotated[int | None, MAX_STATES] = None,
-    candidates: o.CandidatesOption = None,
-    cut: Annotated[str | None, CUT] = None,
-    **bound_options: Any,
 ) -> int:
     """Test another Raft library under faults, through an adapter, and list its bugs.
 
     An adapter is a small program that runs your library's servers, and lets raftproof control them through requests on
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
-    events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
+    events. To explore small clusters exhaustively instead, use `raftproof check --adapter COMMAND`.
 
     The cluster must also recover when the faults stop. To test this, raftproof ends each random schedule by letting at
     least a majority of the servers run without faults. These servers must elect a leader, commit an entry, and catch up
     with the leader's log.
 
-    Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
-    was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If
-    you press Ctrl-C, you still get the findings so far.
+    Each finding comes with its cause and a minimized schedule. The report also says what was tested, and what was not
+    covered. With a fast adapter, the command takes about three minutes on two cores. If you press Ctrl-C, you still get
+    the findings so far.
 
     The adapter and its library run with your user's rights. There is no sandbox: that code can read, change and send
     your files. Run code that you do not trust in a container or virtual machine that has no network and none of your
@@ -147,7 +127,6 @@ def adapter(
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: Ctrl-C, a limit, a failed self-check, or a requested test that could not run
-      4  vacuous: with your bounds, a required situation (such as an election) never occurred
       5  deviates: a step breaks the specification or a promised duty, but no property is violated
 
     Examples:
@@ -156,13 +135,11 @@ def adapter(
       raftproof judge adapter ./adapter --replay found/finding-1-election-safety.json
       raftproof judge adapter ./adapter --write-baseline baseline.toml
       raftproof judge adapter ./adapter --baseline baseline.toml --junit raft.xml
-      raftproof judge adapter ./adapter --terms 2 --writes 1 --crashes 1
       raftproof judge adapter "python -m raftproof.adapter.reference --mutant commit-old-terms"
     """
     program = adapter_command(command, rules)
-    has_bounds = require_compatible(context, (*bound_options, "candidates", "cut"))
+    f.require_no_conflicts(f.given_options(context), CONFLICTS)
     prepare_outputs(save, replay, json, junit, new_baseline)
-    explore = explored_bounds(bound_options, servers, candidates, cut) if has_bounds else exploration
     if replay is not None:
         judgement = replay_schedule(program, replay, baseline=baseline, allow=allow or (), timeout=timeout)
     else:
@@ -171,10 +148,8 @@ def adapter(
                 program,
                 effort=effort,
                 seed=seed,
-                servers=None if explore else servers,
+                servers=servers,
                 only=only or (),
-                explore=explore,
-                max_states=max_states,
                 network=parse_network(network) if network else None,
                 baseline=baseline,
                 allow=allow or (),
@@ -193,11 +168,6 @@ def adapter(
 def corpus_arguments(path: Path) -> dict[str, Any]:
     """Return the arguments of `judge_adapter` that continue from a file, and keep it up to date."""
     return {"corpus": read_corpus(path), "checkpoint": partial(write_corpus, path=path)}
-
-
-def explored_bounds(options: dict[str, Any], servers: int | None, candidates: str | None, cut: str | None) -> Bounds:
-    bounds = parse_bounds(options, servers=3 if servers is None else servers)
-    return restrict_bounds(bounds, candidates, cut, server_names(bounds.all_servers))
 
 
 def prepare_outputs(
@@ -229,23 +199,6 @@ def finish(
         print_text(promises_text(judgement), json)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     return USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
-
-
-def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> bool:
-    """Raise UsageError for options that would have no effect. Return whether a bound is given."""
-    given = f.given_options(context)
-    bounds = [name for name in given if name in all_bounds]
-    of_suite = ["effort", "only"]
-    single = [*bounds, *(["exploration"] if "exploration" in given else [])]
-    conflicts = {
-        "replay": [*of_suite, *single, "servers", "seed", "network", "max_states", "coverage"],
-        "exploration": [*of_suite, *bounds, "servers", "network"],
-        **dict.fromkeys(bounds, of_suite),
-    }
-    f.require_no_conflicts(given, conflicts)
-    if "max_states" in given and not single:
-        raise UsageError("--max-states is for one exploration: add a bound, such as --terms 2")
-    return bool(bounds)
 
 
 def adapter_command(command: str | None, rules: str | None) -> str:

@@ -6,8 +6,6 @@ from functools import partial
 from pathlib import Path
 
 from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.explore.bounds import in_words
-from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
 from raftproof.adapter.findings.baseline import is_accepted, severity_of
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import StackFrame
@@ -44,14 +42,11 @@ FIRED_TIMERS = (
     "heard no leader. If the library owns its timers, let ticks alone drive them."
 )
 
-EQUAL_HASHES = "states with equal hashes behave alike"
-
 
 def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
     details = {
         "command": judgement.command,
         "questions": judgement.questions,
-        "explorations": [asdict(each) | {"bounds": each.bounds.to_dict()} for each in judgement.explorations],
         "sampled": [part._asdict() for part in judgement.sampled],
         "played_by_the_adapter": judgement.played._asdict(),
         "inputs_sent": judgement.sent_inputs,
@@ -120,8 +115,6 @@ def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
     for each in judgement.questions:
         outcome = {"yes": "", "no": "error"}.get(each.answer, "skipped")
         yield JunitCase("adapter", each.question, outcome, each.reason, each.advice)
-    for summary in judgement.explorations:
-        yield JunitCase("explored", summary.name, "" if summary.ending == "complete" else "skipped", summary.reason)
     for kind, reason, detail in judgement.unseen_inputs:
         yield JunitCase("never_sent", kind, "skipped", f"{reason}: {detail}" if detail else reason)
     yield from (JunitCase("duty", name, "skipped", "it never fell due") for name in judgement.idle_duties)
@@ -243,32 +236,14 @@ def self_check_summary(judgement: AdapterJudgement) -> str:
     return f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}."
 
 
-def exploration_fact(summary: ExplorationSummary, judgement: AdapterJudgement) -> ReportRow:
-    assert judgement.capabilities is not None
-    is_only = len(judgement.explorations) == 1
-    bounds = in_words(summary.bounds, judgement.capabilities) if is_only else summary.bounds.in_brief()
-    remarks = [bounds, counted(summary.states, "state"), summary.reason]
-    if summary.growing_fields is not None:
-        fields = listed(summary.growing_fields, "or") or "a field"
-        remarks.append(
-            f"at most {MAX_HIDDEN_STEPS} steps per server that change only hidden state: {fields} is unbounded"
-        )
-    if summary.multiplying_fields:
-        remarks.append(f"states that look alike differ mostly in {listed(summary.multiplying_fields)}")
-    if is_only and summary.deviations:
-        remarks.append(f"some steps, reachable or not, deviate in {listed(summary.deviations)}")
-    return ReportRow(summary.name, "\n".join(["; ".join(filter(None, remarks)), *summary.explanation]))
-
-
 def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     """Summarize each of the `coverage_sections` in a sentence, so that an accepted run fits on one screen."""
-    yield from exploration_sentences(judgement)
     if parts := judgement.sampled:
         runs = counted(sum(part.runs for part in parts), "run")
         recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
-        scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "that follow explored paths"
+        sizes = describe_cluster_sizes(judgement)
         requests = counted(sum(part.requests for part in parts), "request")
-        yield f"Sampled: {runs} {scope}, plus {recoveries}. In total, the adapter received {requests}."
+        yield f"Sampled: {runs} with {sizes}, plus {recoveries}. In total, the adapter received {requests}."
     if judgement.played.tapes:
         yield f"Played: {kit_search_text(judgement.played)}"
     if judgement.restored_features:
@@ -297,38 +272,7 @@ def kit_search_text(played: KitSearch) -> str:
     return text
 
 
-def exploration_sentences(judgement: AdapterJudgement) -> Iterator[str]:
-    explorations = judgement.explorations
-    complete = [summary for summary in explorations if summary.ending == "complete"]
-    assumption = f" Explorations check only safety, and assume that {EQUAL_HASHES}." if complete else ""
-    if len(explorations) == 1:
-        bounds = exploration_fact(explorations[0], judgement).text.partition("\n")[0]
-        yield f"Explored {'completely' if complete else 'in part'}: {bounds}.{assumption}"
-    elif explorations:
-        text = f"Explored: {len(explorations)} explorations started and {len(complete)} finished"
-        if complete:
-            servers = counted(max(summary.bounds.all_servers for summary in complete), "server")
-            terms = counted(max(summary.bounds.terms for summary in complete), "term")
-            states = counted(sum(summary.states for summary in complete), "state")
-            text += f", covering {states} (at most {servers} and {terms})"
-        if any(summary.bounds.candidates or summary.bounds.cut for summary in complete):
-            text += "; some restrict candidates or cut links"
-        yield f"{text}.{assumption}"
-    for summary in explorations:
-        if summary.explanation:  # how an unsound hash showed, which the user needs to fix the adapter
-            yield "\n".join(summary.explanation)
-
-
 def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
-    complete = [each for each in judgement.explorations if each.ending == "complete"]
-    if complete:
-        audited = counted(sum(each.audited_steps for each in complete), "step")
-        remark = f"Explorations check safety, and assume that {EQUAL_HASHES}; {audited} were audited."
-        if len(judgement.explorations) > 1:
-            remark += " A * marks an exploration with restricted candidates or cut links."
-        yield CoverageSection("Explored completely", [exploration_fact(each, judgement) for each in complete], remark)
-    if incomplete := [each for each in judgement.explorations if each.ending != "complete"]:
-        yield CoverageSection("Explored in part", [exploration_fact(each, judgement) for each in incomplete])
     if judgement.sampled:
         facts = [
             ReportRow(

@@ -7,8 +7,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.adapter.capabilities import Capabilities
-from raftproof.adapter.explore.bounds import require_capable
-from raftproof.adapter.suite.parts import explorations_for
+from raftproof.adapter.explore.bounds import explorations_for, require_capable
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
 from raftproof.model import Network
