@@ -1,14 +1,17 @@
 """`raftproof new adapter` writes projects that work without a clone."""
 
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 from zipfile import ZipFile
 
 import pytest
 import yaml
 
+from raftproof.adapter.findings.baseline import HEADING
 from raftproof.bundle.projects import LANGUAGES, STYLES, render_project
 from raftproof.cli.main import main
 from tests.conftest import ROOT
@@ -21,9 +24,47 @@ def new_project(language: str, directory: Path, style: str = "steps") -> int:
     return main(["new", "adapter", "--language", language, "--style", style, str(directory)])
 
 
+def ci_job(project: Path) -> Any:
+    return yaml.safe_load((project / ".github/workflows/raftproof.yml").read_text())["jobs"]["judge"]
+
+
+def ci_steps(project: Path) -> dict[str, Any]:
+    return {step["name"]: step for step in ci_job(project)["steps"] if "name" in step}
+
+
 def ci_commands(project: Path) -> dict[str, str]:
-    workflow = yaml.safe_load((project / ".github/workflows/raftproof.yml").read_text())
-    return {step["name"]: step["run"] for step in workflow["jobs"]["judge"]["steps"] if "run" in step}
+    return {name: step["run"] for name, step in ci_steps(project).items() if "run" in step}
+
+
+def option_value(step: dict[str, str], option: str) -> str:
+    words = shlex.split(step["run"])
+    return words[words.index(option) + 1]
+
+
+@pytest.mark.parametrize("run", ["Quick run", "Long run"])
+def test_a_ci_run_has_an_empty_baseline_and_time_to_report(run: str, tmp_path: Path) -> None:
+    new_project("go", tmp_path)
+    steps = ci_steps(tmp_path)
+    assert (tmp_path / option_value(steps[run], "--baseline")).read_text() == HEADING
+    minutes_after_build = ci_job(tmp_path)["timeout-minutes"] - steps["Build"]["timeout-minutes"]
+    assert int(option_value(steps[run], "--max-seconds")) / 60 < steps[run]["timeout-minutes"] < minutes_after_build
+
+
+def test_only_the_long_run_depends_on_earlier_runs(tmp_path: Path) -> None:
+    new_project("go", tmp_path)
+    steps = ci_steps(tmp_path)
+    assert option_value(steps["Quick run"], "--seed") == "0"
+    assert option_value(steps["Long run"], "--seed") == "$GITHUB_RUN_NUMBER"
+    assert steps["Restore the corpus and the findings"]["if"] == steps["Long run"]["if"] != steps["Quick run"]["if"]
+
+
+def test_the_next_night_restores_the_folder_of_a_failed_run(tmp_path: Path) -> None:
+    new_project("go", tmp_path)
+    *_, restore, long_run, store = ci_steps(tmp_path).values()
+    assert store["if"].startswith("always()")
+    assert store["with"]["key"].startswith(restore["with"]["restore-keys"])
+    assert store["with"]["path"] == restore["with"]["path"]
+    assert Path(store["with"]["path"]).name == option_value(long_run, "--save")
 
 
 def test_a_language_without_an_event_loop_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -56,7 +97,7 @@ def test_the_ci_job_builds_and_accepts_a_project(language: str, style: str, tmp_
     new_project(language, tmp_path, style)
     commands = ci_commands(tmp_path)
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    script = f"{commands['Build']} && {commands['Judge']} --only scripts --workers 1"
+    script = f"{commands['Build']} && {commands['Quick run']} --only scripts --workers 1"
     report = subprocess.check_output(script, shell=True, cwd=tmp_path, env=environment, text=True)
     assert (tmp_path / "found/report.html").exists()
     assert ("not measured" not in report) == bool(LANGUAGES[language].coverage)

@@ -6,10 +6,12 @@ from typing import Annotated
 
 import typer
 
+from raftproof.adapter.findings.baseline import HEADING
 from raftproof.bundle.projects import LANGUAGES, STYLES, write_project
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.errors import known_name
+from raftproof.files import write_file
 from raftproof.wrapping import wrapped
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
@@ -36,6 +38,7 @@ def adapter(
     """
     name = known_name("language", language, LANGUAGES)
     write_project(name, directory, known_name("style", style, STYLES))
+    write_file(directory / "baseline.toml", HEADING)
     project = LANGUAGES[name]
     introduction = "\n".join(wrapped(f"To try it, you need {project.needs}:"))
     quick_tests = "  pytest\n" if project.quick_tests else ""
