@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -114,6 +115,22 @@ def test_each_goal_can_be_missed(goal: str) -> None:
     assert reason in cluster.violation.reason
     assert standstill.start <= standstill.loop.start
     assert len(standstill.loop) <= MAX_LOOP_EVENTS
+
+
+class StopsAfterOneWrite(ReferenceServer):
+    """Reads go through the log, but no entry gets through after the no-op and one write, as if a window were full."""
+
+    def read(self, name: str) -> None:
+        self.propose(name)
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if isinstance(message, core.AppendEntries) and self.state()["last"] >= 2:
+            message = replace(message, prev_log_index=2, entries=())
+        super().receive(sender, message)
+
+
+def test_a_stall_of_replication_is_not_taken_for_a_stall_of_reads() -> None:
+    assert replay(Cluster("", partial(StopsAfterOneWrite, Raft)), IDLE, patience=1).standstill.goal == "catch-up"
 
 
 class WaitsForAll(Raft):
@@ -388,3 +405,4 @@ def test_a_flood_of_messages_ends_a_recovery_early() -> None:
     cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
     assert recover(cluster, patience=2)
     assert len(cluster.executed) < 2_000
+    assert "answers no read" in cluster.violation.reason

@@ -48,6 +48,13 @@ class RecoveryGoals:
         self._start = len(self._cluster.executed)
         self._write: PendingWrite | None = None
         self._readers: list[str] | None = None
+        self._tests_reads = "read" in self._cluster.can
+
+    def write_instead_of_reading(self) -> None:
+        """Give up the reads, and begin again with the goals of replication and a new write."""
+        self._write = None
+        self._tests_reads = False
+        self.writes = 0
 
     def request_next(self) -> UnmetGoal | None:
         """Send the client requests that the first unmet goal needs, and return that goal, or None if all are met."""
@@ -69,7 +76,7 @@ class RecoveryGoals:
             return unmet
         if configuration.outgoing and "change_voters" in cluster.can:
             return UnmetGoal("joint consensus", leader)
-        return self._request_reads(leader, members) if "read" in cluster.can else None
+        return self._request_reads(leader, members) if self._tests_reads else None
 
     def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
         """Propose a write if needed. Return an unmet goal until all members have stored, committed and applied it."""

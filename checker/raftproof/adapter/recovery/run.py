@@ -150,6 +150,23 @@ class Recovery:
             self._run_round()
 
     def _pursue_goals(self) -> UnmetGoal | None:
+        """Return the most basic goal that the cluster does not reach, or None if it reaches all goals.
+
+        Reads come last, so they are also what fails if replication stops just after the first write, as it may with a
+        bug in flow control. A second write tells the two stalls apart.
+        """
+        unmet = self._run_rounds()
+        # In a flood of messages, a second write would say nothing, because it could drown.
+        is_quiet = not any(message.to in self._schedule.live for message in self._cluster.messages.waiting)
+        if unmet and unmet.goal == "read" and is_quiet and self._schedule.is_recovery_owed():
+            rounds_of_reads = self._round_starts
+            self._goals.write_instead_of_reading()
+            if more_basic := self._run_rounds():
+                return more_basic
+            self._round_starts = rounds_of_reads
+        return unmet
+
+    def _run_rounds(self) -> UnmetGoal | None:
         """Run rounds until all goals are reached or the patience ends; return the goal that is still unmet."""
         cluster = self._cluster
         changed_in_round = 0
