@@ -40,6 +40,28 @@ def test_a_received_message(before: ShownState, message: trace.Message, sentence
     assert sentence_of(before, "receive", message=message) == sentence
 
 
+def test_a_forwarded_request_has_no_old_term() -> None:
+    forwarded = trace.Other("Proposal", **LINK | {"term": 0})
+    assert sentence_of(FOLLOWER, "receive", message=forwarded) == "gets a Proposal message from server 2"
+
+
+TO_2: dict[str, Any] = {"sender": "1", "to": "2", "term": 1}
+
+
+@pytest.mark.parametrize(
+    ("sends", "pending", "words"),
+    [
+        ((), 1, "but does not answer yet"),
+        ((), 0, "but does not answer"),
+        ((trace.HeartbeatResponse(**TO_2),), 1, "but does not answer yet"),
+        ((trace.HeartbeatResponse(**TO_2), trace.PreVoteResponse(True, **TO_2)), 0, "grants"),
+        ((trace.PreVoteResponse(False, **TO_2),), 1, "does not grant"),
+    ],
+)
+def test_only_its_answer_decides_a_pre_vote(sends: tuple[trace.Message, ...], pending: int, words: str) -> None:
+    assert words in sentence_of(FOLLOWER, "receive", message=trace.PreVote(0, 0, **LINK), sends=sends, pending=pending)
+
+
 def test_a_step_without_an_input_says_what_it_sends() -> None:
     sends = tuple(trace.Other("Hello", sender="1", to=to, term=1) for to in "23")
     assert sentence_of(FOLLOWER, "other", sends=sends) == "sends a Hello message to server 2 and server 3"

@@ -68,7 +68,7 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
         told.text = f"becomes leader of term {after.term}{voter}"
         told.badge = after.term
     elif step.message:
-        told.text = received_text(before, after, step.message, step.sends)
+        told.text = received_text(before, after, step.message, step)
     else:
         told.text = unprompted_text(step, applies_later) or told.text
         if told.text == trace.EVENTS["other"] and step.sends:
@@ -133,12 +133,16 @@ def failed_call_text(step: trace.TraceStep) -> str:
     return f"its {call} {'times out' if step.timer else 'fails'}"
 
 
-def received_text(
-    before: ShownState, after: ShownState, message: trace.Message, sends: tuple[trace.Message, ...]
-) -> str:
+def is_answer(sent: trace.Message, request: trace.Message) -> bool:
+    """Return whether a message may answer a request. The same step may also release messages that were waiting."""
+    return sent.to == request.sender and type(sent).__name__ == f"{type(request).__name__}Response"
+
+
+def received_text(before: ShownState, after: ShownState, message: trace.Message, step: trace.TraceStep) -> str:
     sender = server_phrase(message.sender)
-    answer = next((sent for sent in sends if sent.to == message.sender), None)
+    answer = next((sent for sent in step.sends if is_answer(sent, message)), None)
     received = f"{message_text(message)} from {sender}"
+    has_term = message.term > 0 or not isinstance(message, trace.Other)  # a forwarded request may have no term
     match message, answer:
         case trace.RequestVote(), trace.RequestVoteResponse(granted=True):
             return f"votes for {sender} in term {message.term}"
@@ -146,8 +150,10 @@ def received_text(
             return f"votes for {sender} in term {message.term}, but does not answer yet"
         case trace.PreVote(), trace.PreVoteResponse(granted=True):
             return f"grants {sender} a pre-vote for term {message.term}"
-        case _ if message.term < before.term:
+        case _ if has_term and message.term < before.term:
             return f"gets {received}, sent in the old term {message.term}"
+        case trace.PreVote(), None:  # a pre-vote changes no state, so only an answer shows the decision
+            return f"gets {received} for term {message.term}, but does not answer{' yet' if step.pending else ''}"
         case trace.PreVote(), _:
             return f"does not grant {sender} a pre-vote for term {message.term}"
         case trace.RequestVote(), _:
@@ -158,6 +164,11 @@ def received_text(
             previous = f"entry {message.prev_index} of term {message.prev_term}"
             reason = f": it lacks {previous}" if lacks(before, message.prev_index, message.prev_term) else ""
             return f"refuses {received}{reason}"
+    return effect_text(before, after, message, received)
+
+
+def effect_text(before: ShownState, after: ShownState, message: trace.Message, received: str) -> str:
+    """Describe a received message by its effect on the log or the term."""
     if (before.log, before.offset) != (after.log, after.offset):
         return log_change_text(before, after, message, received)
     if after.term > before.term:
