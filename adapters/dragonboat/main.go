@@ -26,7 +26,7 @@ func main() {
 	flag.Parse()
 	logger.GetLogger("raft").SetLevel(logger.CRITICAL)
 	logger.GetLogger("config").SetLevel(logger.CRITICAL)
-	can := []string{"run", "applied", "batch", "change", "compact", "read", "transfer"}
+	can := []string{"run", "applied", "batch", "change", "compact", "read", "lease_free_reads", "transfer"}
 	if *checkQuorum {
 		can = append(can, "check_quorum", "hears_leader")
 	}

@@ -26,7 +26,8 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
             .setTransferSnapshotsFromFollowersEnabled(false)
             .build();
 
-    private static final List<String> CAN = List.of("run", "applied", "change", "learners", "compact", "read");
+    private static final List<String> CAN =
+            List.of("run", "applied", "change", "learners", "compact", "read", "lease_free_reads");
     /** Constants, and the sources of time and of timeouts. For the stored times, see `hashed`. */
     private static final List<String> LEFT_OUT = List.of(
             "Adapter.now", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock", "RaftNodeImpl.config",
@@ -144,7 +145,7 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         while (!tasks.isEmpty()) tasks.remove().run();
         var failure = logged;
         logged = null;
-        if (failure != null) throw new IllegalStateException(failure + " at " + failure.getStackTrace()[0]);
+        if (failure != null) throw new IllegalStateException(failure);
     }
 
     Json state() {

@@ -149,7 +149,7 @@ typedef struct {
     // Set a capability only if the adapter follows it.
     bool can_crash_after; // writes and messages reach the kit in their real order
     bool can_pre_vote, can_batch, can_hear_leader, can_have_learners;
-    bool has_lease_free_reads; // reads stay linearizable even if a process pauses
+    bool has_lease_free_reads; // a quorum confirms each read
     bool reports_applied; // it calls kit_apply; reads and snapshots need this
 
     void (*start)(KitHost *host); // create host->server from the disk alone

@@ -235,6 +235,7 @@ int main(void) {
         .dump = dump,
         .compact = compact,
         .read = begin_read,
+        .has_lease_free_reads = true,
         .transfer = transfer,
         .check_quorum = check_quorum,
         .change = change,

@@ -34,6 +34,7 @@ from raftproof.adapter.protocol import (
     StoppedError,
     ask_adapter,
     begin_run,
+    without_helpers,
 )
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judgement import Deviation, Violation
@@ -47,6 +48,7 @@ from raftproof.oracle.steps import (
     TraceStep,
     WriteEvent,
 )
+from raftproof.oracle.trace.confirmations import ReadConfirmations
 from raftproof.oracle.trace.safety import SafetyValidator
 from raftproof.oracle.trace.validator import TraceValidator
 from raftspec import properties
@@ -167,7 +169,7 @@ class AdapterCluster:
         self.clocks = DriftingClocks(self.servers, response.clock.max_drift if response.clock else 0)
         self.network = setup.network or self.header.network
         self.messages = SentMessages(self.network)
-        self.validator = (TraceValidator if checks == "specification" else SafetyValidator)(self.header, self.network)
+        self.validator = self._create_validator(checks)
         self.states: dict[str, TraceState] = {}
         self.logs: dict[str, list[TracedEntry]] = {server: [] for server in self.servers}
         self.applied = dict.fromkeys(self.servers, 0)
@@ -206,6 +208,14 @@ class AdapterCluster:
             raise AdapterError(f"{adapter.name} promises {unknown[0]!r}: expected the name of a duty; {advice}")
         self.duties = DutyMonitor(RunHistory(setup.options, self.can, self.clock, self.has_ticks), self.promises)
         self.duties.begin({server: self._view_of(server) for server in self.servers}, self.start.steps)
+
+    def _create_validator(self, checks: Checks) -> SafetyValidator:
+        self._confirmations: ReadConfirmations | None = None
+        if checks != "specification":
+            return SafetyValidator(self.header, self.network)
+        if "lease_free_reads" in self.can:
+            self._confirmations = ReadConfirmations(self.header)
+        return TraceValidator(self.header, self.network, confirmations=self._confirmations)
 
     # Observations
 
@@ -400,7 +410,7 @@ class AdapterCluster:
         self.traceback = ()
         response = ask_adapter(self.adapter, request)
         if response.error is not None:
-            self.traceback = response.traceback
+            self.traceback = without_helpers(response.traceback)
             raise StoppedError(response.error)
         return response
 
@@ -409,6 +419,11 @@ class AdapterCluster:
             self.messages.arrive(message)
         else:
             self._note_request(event)
+        if self._confirmations and self.violation is None:
+            if message is not None:
+                self._confirmations.note_delivery(message)
+            elif event.do == "read":
+                self._confirmations.note_read(event.server, event.value)
         if event.crash_after is not None:
             self.crashed.add(event.server)
             self.clocks.stop(event.server)

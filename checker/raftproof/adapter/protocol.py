@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal, NamedTuple, Protocol
 
 import msgspec
 
+from raftproof.adapter.tracebacks import is_failure_helper
 from raftproof.errors import RaftproofError
 from raftproof.model import Network
 from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep, WriteEvent
@@ -216,6 +217,16 @@ class StackFrame(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
         return f"{PurePath(self.file).name}:{self.line}"
 
 
+def without_helpers(traceback: tuple[StackFrame, ...]) -> tuple[StackFrame, ...]:
+    """Return a traceback that ends at the caller of any logger or assertion helper that has raised the failure."""
+    callers = traceback
+    while callers and is_failure_helper(callers[-1].function, callers[-1].file):
+        callers = callers[:-1]
+    # If the adapter has called such a function of the library, the failure is still the library's.
+    is_library_hidden = all(frame.in_adapter for frame in callers) and not all(frame.in_adapter for frame in traceback)
+    return traceback if is_library_hidden or not callers else callers
+
+
 def failure_text(error: str, traceback: Sequence[StackFrame]) -> str:
     """Return the text of a failure, followed by where it was raised."""
     if not traceback:
@@ -339,7 +350,7 @@ def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
     if response.unsupported is not None:
         raise UnsupportedSetupError(adapter.name, str(setup), response.unsupported)
     if response.header is None:
-        failure = failure_text(response.error or "", response.traceback)
+        failure = failure_text(response.error or "", without_helpers(response.traceback))
         raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {failure}")
     for name, mode in MODES.items():
         if getattr(setup.options, name) and mode.capability not in response.can:

@@ -1,7 +1,8 @@
 """Determine which deviations from the specification can cause each property to be violated.
 
 The safety proof has layers, and a property depends only on the guards of its own layer and of the layers below it.
-Elections come first. Log Matching relies on elections, and the safety of committed entries relies on both.
+Elections come first. Log Matching relies on elections, and the safety of committed entries relies on both. Reads
+rely on all of these, and nothing relies on reads.
 """
 
 from enum import IntEnum
@@ -17,6 +18,7 @@ class ProofLayer(IntEnum):
     ELECTIONS = 0
     LOGS = 1
     COMMITS = 2
+    READS = 3
 
 
 LAYER_OF_PROPERTY = {
@@ -25,8 +27,9 @@ LAYER_OF_PROPERTY = {
     properties.TERMS_NEVER_GO_BACK.name: ProofLayer.ELECTIONS,
     properties.LOG_MATCHING.name: ProofLayer.LOGS,
     properties.LEADER_APPEND_ONLY.name: ProofLayer.LOGS,
+    properties.LINEARIZABLE_READS.name: ProofLayer.READS,
 }
-"""All others may depend on any guard."""
+"""All other properties are in the layer of commits."""
 
 LAYER_OF_ACTION = {
     **dict.fromkeys(
@@ -37,6 +40,7 @@ LAYER_OF_ACTION = {
         ("AdvanceCommitIndex", "HandleAcknowledgement", "AcknowledgeCommitted", "TellCommitted", "LearnCommitted"),
         ProofLayer.COMMITS,
     ),
+    "ConfirmRead": ProofLayer.READS,
 }
 """Any property may depend on the other actions."""
 
@@ -65,6 +69,11 @@ class DeviatingStep(NamedTuple):
 
     step: int
     deviation: Deviation
+
+
+def may_affect(deviation: Deviation, rule: str) -> bool:
+    """Return whether a deviation can matter for a violated property or guard. Answering a read changes no state."""
+    return layer_of(deviation) is not ProofLayer.READS or rule in (properties.LINEARIZABLE_READS.name, deviation.guard)
 
 
 def layer_of(deviation: Deviation) -> ProofLayer:

@@ -73,6 +73,8 @@ class ForwardsReads(KnowsItsLeader):
 
 
 class ReadAdapter(PlainAdapter):
+    can = (*PlainAdapter.can, "lease_free_reads")
+
     def read(self, name):
         self.raft.read(name)
 

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 import pytest
 
 from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.findings.saved import read_schedule
 from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import LeaseFreeServer, ReferenceServer
@@ -23,7 +24,7 @@ from raftproof.report.findings.documents import report_document
 from raftproof.report.findings.page import report_page, save_report
 from raftproof.report.findings.text import report_text
 from raftproof.report.narration.schedules import narrate_schedule
-from tests.checker.adapter.adapters import by_scripts, mutant, replayed, schedule_of
+from tests.checker.adapter.adapters import by_scripts, mutant, replayed, responding, schedule_of
 from tests.checker.adapter.explore.support import adapter_of
 from tests.conftest import ROOT
 
@@ -157,6 +158,68 @@ def test_an_exception_has_its_location_in_every_format(server: type[ReferenceSer
     assert report.findings[0].main.title.startswith(title)
     assert f"{place} in " in brief(judgement).partition("Traceback")[2]
     assert f"{place} in " in report_page(report).partition("Traceback")[2]
+
+
+def fail_in(function: str, file: str, caller: Json) -> Reproduction:
+    traceback = [caller, {"file": file, "line": 1, "function": function}]
+    adapter = responding("timeout", {"error": "index 3 is out of range", "traceback": traceback})
+    return replayed(adapter, Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"),))).findings[0].main
+
+
+@pytest.mark.parametrize(
+    ("function", "file", "is_helper"),
+    [
+        ("v3.(*DefaultLogger).Panicf", "logger.go", True),
+        ("zapcore.(*CheckedEntry).Write", "entry.go", True),
+        ("Preconditions.checkState", "Preconditions.java", True),
+        ("Requires.requireTrue", "Requires.java", True),
+        ("raft::util::fatal::{{closure}}", "util.rs", True),
+        ("Node._assert", "node.py", True),
+        ("Object.invariant [as default]", "util.js", True),
+        ("v3.(*raftLog).mustCheckOutOfBounds", "log.go", False),
+        ("Log.append", "Log.java", False),
+        ("raft::Raft<T,Logger>::check_quorum", "raft.rs", False),
+        ("", "raft.js", False),
+    ],
+)
+def test_a_failure_in_a_helper_is_located_at_its_caller(function: str, file: str, is_helper: bool) -> None:
+    found = fail_in(function, file, {"file": "core", "line": 7, "function": "commit_to"})
+    assert found.title == f"the library fails at {'core:7' if is_helper else f'{file}:1'}"
+    assert found.symptom.detail.endswith("in commit_to") == is_helper
+
+
+def test_a_failure_in_an_unnamed_function_keeps_its_symptom_when_lines_move() -> None:
+    before, after = (fail_in("fatal", "util.js", {"file": "raft.js", "line": line}) for line in (7, 8))
+    assert before.symptom == after.symptom
+
+
+def test_a_helper_of_the_library_does_not_shift_the_blame_to_the_adapter() -> None:
+    assert fail_in("Raft.check", "raft.py", {"file": "adapter.py", "in_adapter": True}).title.startswith("the library")
+
+
+@pytest.mark.parametrize(
+    ("distort", "cause"),
+    [
+        (lambda applied, _: applied[:1] + applied[2:], "skip-committed-entries"),
+        (lambda applied, _: applied[:2] + applied[1:], "apply-entries-again"),
+        (lambda applied, _: applied[-1:], "apply-entries-again"),
+        (lambda _, log: log, "apply-uncommitted-entries"),
+        (lambda applied, _: [entry | {"data": "x"} for entry in applied], "apply-another-entry"),
+    ],
+)
+def test_a_wrongly_applied_entry_has_a_cause(distort: Callable[..., list[Json]], cause: str) -> None:
+    class Distorting(ReferenceServer):
+        def applied(self) -> list[Json]:
+            return distort(list(super().applied()), list(self.log()))
+
+    def script(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "12")
+        for value in "ab":
+            cluster.replicate("1", "12", value)
+
+    adapter = adapter_of(Distorting)
+    judgement = replayed(adapter, schedule_of(script, adapter))
+    assert f"cause {cause}. In step" in " ".join(brief(judgement).split())
 
 
 def test_the_self_check_says_where_an_exception_was_raised() -> None:

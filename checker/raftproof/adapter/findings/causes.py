@@ -8,12 +8,13 @@ facts, and stops at the first deviations that explain them. A deviation that it 
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
+from raftproof.adapter.findings.mistakes import find_apply_mistake, find_early_read, find_serving_step, find_stale_read
 from raftproof.adapter.findings.story import StoryStep
 from raftproof.findings.causes import DeviatingStep, ProofLayer, layer_of
 from raftproof.judgement import Deviation
 from raftproof.oracle import steps as msg
 from raftproof.oracle.inference import FROM_LEADER
-from raftproof.oracle.trace.guards import PENDING_WRITES
+from raftproof.oracle.trace.guards import PENDING_WRITES, UNCONFIRMED_READ
 from raftspec import properties
 
 Causes = list[DeviatingStep]
@@ -129,6 +130,7 @@ class CauseSearch:
             yield unsafe_in([self._sender_of(last)], is_about_members)
         if last.after.commit <= last.before.commit or not lost:  # no other commit contradicts the step
             yield unsafe_in([last], is_about_entries) or unsafe_in([last], is_about_members)
+            yield find_apply_mistake(self._steps)
             yield self._grounds_of(last) if last.after.commit > last.before.commit else []
             return
         yield from self._of_lost_entries(lost, [last], self._election_behind(last))
@@ -154,12 +156,23 @@ class CauseSearch:
         yield from self._of_logs([last, *(step for step in latest.values() if contradicts(step, last))])
 
     def of_stale_read(self) -> Iterator[Causes]:
-        """The specification has no guards for reads. But the reader or the writer may have had no right to lead."""
+        """The read was served wrongly, or else the reader or the writer had no right to lead."""
         assert self._last.reported is not None
+        read = find_stale_read(self._steps)
+        if read and (missed := self._first_commits.get(read.needed)):
+            serving = find_serving_step(self._steps, read)
+            # A confirmation only rules out a later leader. It would not have helped a leader that is the latest.
+            if serving is None or serving.after.term < missed.after.term:
+                yield unsafe_in([self._last], named([UNCONFIRMED_READ]))
+            elif serving.after.term > missed.after.term and not self._missing(serving, [read.needed]):
+                yield find_early_read(serving, read, self._last)
         commit = self._first_commits.get(1 + min((each.applied for each in self._last.reported.answers), default=-1))
         elections = filter(None, map(self._election_behind, filter(None, (self._last, commit))))
         yield [cause for election in elections for cause in self._unelected(election)]
         yield unsafe_in([commit], is_about_commits)
+
+    def of_wrong_order(self) -> Iterator[Causes]:
+        yield unsafe_in([self._last], is_about_entries) or find_apply_mistake(self._steps)
 
     def of_one_step(self) -> Iterator[Causes]:
         yield unsafe_in([self._last], is_about_entries)
@@ -291,5 +304,6 @@ EXPLANATIONS: dict[str, Callable[[CauseSearch], Iterator[Causes]]] = {
     properties.ACKNOWLEDGED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
     properties.LOG_MATCHING.name: CauseSearch.of_different_logs,
     properties.LINEARIZABLE_READS.name: CauseSearch.of_stale_read,
+    properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name: CauseSearch.of_wrong_order,
 }
 """By the violated property. Any other property is broken by a single step."""

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from raftproof.adapter.cluster import Executed
 from raftproof.adapter.protocol import MODES, ClusterSetup, EventKind
 from raftproof.adapter.replay import FinishedRun
-from raftproof.findings.causes import LAYER_OF_PROPERTY, ProofLayer, layer_of
+from raftproof.findings.causes import LAYER_OF_PROPERTY, ProofLayer, layer_of, may_affect
 from raftproof.findings.symptoms import Symptom
 from raftproof.oracle.steps import Other
 from raftspec import properties
@@ -74,6 +74,7 @@ def pattern_of(run: FinishedRun, symptom: Symptom) -> FaultPattern:
 def suspect_guards(rule: str, run: Sequence[Executed]) -> frozenset[str]:
     """Return the unsafe guards that are false in a run, and on which the violation at its end may depend."""
     unsafe = [deviation for executed in run for deviation in executed.deviations if deviation.is_unsafe]
+    unsafe = [deviation for deviation in unsafe if may_affect(deviation, rule)]
     # With membership changes, elections depend on logs and commit indexes, too.
     if not any(executed.event.do in ("change", "change_voters") for executed in run):
         layer = LAYER_OF_PROPERTY.get(rule, ProofLayer.COMMITS)

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import PurePath
 
 from raftproof.adapter.cluster import AdapterCluster, Checks
 from raftproof.adapter.duties.catalogue import DUTIES
@@ -17,7 +18,7 @@ from raftproof.adapter.recovery import FULL_PATIENCE, GOALS_OF_A_LEADER, Standst
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.adapter.shrinking import shrunk, without_clocks
 from raftproof.findings.budget import LimitReachedError
-from raftproof.findings.causes import DeviatingStep
+from raftproof.findings.causes import DeviatingStep, may_affect
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
 from raftproof.judgement import Deviation, Violation, unmet_requirement
@@ -105,7 +106,7 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     if violation.rule in (VALID_RESPONSES, TIMELY_RESPONSES):
         return Symptom("adapter", violation.rule)
     if violation.rule == properties.NO_PANIC.name:
-        places = [f"in {frame.function or frame.place}" for frame in run.cluster.traceback[-1:]]
+        places = [f"in {frame.function or PurePath(frame.file).name}" for frame in run.cluster.traceback[-1:]]
         return Symptom(
             "panic", violation.rule, " ".join([without_values(violation.reason)[:MAX_DETAIL_CHARACTERS], *places])
         )
@@ -275,6 +276,8 @@ def suspects_in(
     neglect = standstill.cause if standstill else None
 
     def is_suspect(step: StoryStep, deviation: Deviation) -> bool:
+        if not may_affect(deviation, symptom.rule):
+            return False
         if symptom.kind == "deviation":
             return step is story[-1] or (deviation.is_unsafe and step.server == story[-1].server)
         if deviation.is_neglect:

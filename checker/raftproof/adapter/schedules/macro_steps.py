@@ -33,6 +33,8 @@ response causes a new request."""
 
 MAX_DELIVERIES = 1_000
 
+MAX_OLD_MESSAGES = 12
+
 
 def complete(macro_step: Iterator[object]) -> None:
     """Execute a macro step to its end."""
@@ -216,6 +218,28 @@ def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None
 def cut_off_committed_entries(cluster: AdapterCluster) -> None:
     """Split the cluster around the holders of the committed log. An entry that was committed too early is then lost."""
     complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+
+
+def read_after_takeover(cluster: AdapterCluster, reader: str, side: Sequence[str]) -> None:
+    """Let the servers outside a reader's side elect a leader and commit a write, and then read on the reader's side.
+
+    The side gets everything that it could mistake for a confirmation: its own responses, old and repeated messages, and
+    at last the refusals of the other servers.
+    """
+    others = [server for server in cluster.servers if server not in side]
+    for server in sorted(cluster.crashed):
+        cluster.execute_at("restart", server)
+    old = [message for message in cluster.messages.sent if message.to in side][-MAX_OLD_MESSAGES:]
+    cluster.messages.set_all_aside()
+    if not any(campaign(cluster, server, others, 2) and commits_write(cluster, server, others) for server in others):
+        return
+    cluster.messages.set_all_aside()
+    cluster.execute_at("read", reader)
+    complete(deliver_until_quiet(cluster, side))
+    for message in old:
+        cluster.deliver(message)
+    complete(deliver_until_quiet(cluster, side))
+    complete(deliver_until_quiet(cluster, cluster.servers))
 
 
 def commits_write(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> bool:

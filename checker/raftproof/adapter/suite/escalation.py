@@ -10,12 +10,19 @@ from operator import itemgetter
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
-from raftproof.adapter.schedules.macro_steps import complete, cut_off_committed_entries, holders_of, split
+from raftproof.adapter.schedules.macro_steps import (
+    complete,
+    cut_off_committed_entries,
+    holders_of,
+    read_after_takeover,
+    split,
+)
 from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.tapes.generator import TapePhase
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.adapter.tapes.operations import Tape
 from raftproof.engine.simulation.scheduler import Rng
+from raftproof.oracle.trace.guards import UNCONFIRMED_READ
 
 RECOVERY_SHARE = 0.15
 SEARCH_SHARE = 0.6
@@ -48,10 +55,11 @@ def search_after_unsafe_deviations(runs: RunCollector) -> None:
     is_new = any(guard not in runs.batch.knowledge.guards for guard in guards)
     requests = max(SEARCH_SHARE * runs.batch.requests, is_new * FIRST_SEARCH_REQUESTS)
     budget = result.cost + (FIRST_SEARCH_REQUESTS if result.shrunk else requests)
-    starts = [start for _, start in sorted(runs.unsafe_starts.values(), key=itemgetter(0))[:MAX_SEARCH_STARTS]]
+    ranked = [(rank, guard, start) for (guard, _, _), (rank, start) in runs.unsafe_starts.items()]
+    starts = sorted(ranked, key=itemgetter(0))[:MAX_SEARCH_STARTS]
     usual_budget = min(budget, result.cost + SEARCH_SHARE * runs.batch.requests)
     searched_guards = {guard for guard, _, _ in runs.unsafe_starts}
-    for attempt, start in enumerate(cycle(starts)):
+    for attempt, (_, guard, start) in enumerate(cycle(starts)):
         if not runs.may_go_on(usual_budget if searched_guards <= runs.harmful_guards else budget):
             return
         is_first = attempt < len(starts)
@@ -62,7 +70,9 @@ def search_after_unsafe_deviations(runs: RunCollector) -> None:
             if cluster.setup.options.lagging_apply and (is_first or rng.chance(0.7)):
                 # An outdated configuration does harm only while its server's state machine stays behind.
                 cluster.lagging = {event.server for event in start.events[-1:]}
-            if is_first:
+            if guard == UNCONFIRMED_READ:
+                cut_off_reader(cluster, start.events[-1].server, rng)
+            elif is_first:
                 cut_off_committed_entries(cluster)
             else:
                 split_at_random(cluster, rng)
@@ -74,6 +84,16 @@ def lose_or_stall_writes(cluster: AdapterCluster, loses: bool) -> None:
     cluster.stalled = set() if loses else set(cluster.writers)
     for server in sorted({*cluster.writers, *cluster.failed}) if loses else ():
         cluster.reboot(server)
+
+
+def cut_off_reader(cluster: AdapterCluster, reader: str, rng: Rng) -> None:
+    """Leave a reader with as many servers as the others can spare for a quorum, and let it read after their write."""
+    members = rng.one_of(cluster.configurations(cluster.logs[reader], cluster.applied[reader]))
+    side = [reader]
+    for server in sorted(cluster.servers, key=lambda server: (cluster.states[server].role != "leader", rng.below(100))):
+        if server != reader and members.is_quorum(frozenset(cluster.servers) - {server, *side}):
+            side.append(server)
+    read_after_takeover(cluster, reader, side)
 
 
 def split_at_random(cluster: AdapterCluster, rng: Rng) -> None:

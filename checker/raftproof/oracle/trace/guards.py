@@ -36,6 +36,9 @@ UNCHANGED = "Unchanged Variables"
 PENDING_WRITES = "Pending Writes"
 """The rule that nothing is acknowledged, voted or counted that is not on the disk."""
 
+UNCONFIRMED_READ = "read-without-a-quorum"
+"""The guard that is checked only for an adapter that declares "lease_free_reads"."""
+
 HARMLESS = {
     "Timeout": {"campaign-as-learner": "it is a voter", "campaign-as-leader": "steps aside first"},
     "RequestVote": {"ask-for-votes-as-follower": "it is a candidate"},
@@ -131,6 +134,7 @@ NEEDED = {
         "change-before-the-last-is-committed": "the previous change is settled",
         "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
     },
+    "ConfirmRead": {UNCONFIRMED_READ: "confirmed"},
     PENDING_WRITES: {
         "acknowledge-before-the-write": "acknowledgement",
         "vote-before-the-write": "vote",

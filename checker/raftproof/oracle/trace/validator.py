@@ -37,6 +37,7 @@ from raftproof.oracle.inference import (
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import SpecServer
+from raftproof.oracle.trace.confirmations import ReadConfirmations
 from raftproof.oracle.trace.details import TraceDetails
 from raftproof.oracle.trace.formats import require_no_history
 from raftproof.oracle.trace.guards import Guard, allowed_guards, guard_of
@@ -91,6 +92,7 @@ class TraceValidator(SafetyValidator):
         *,
         allow: Collection[str] = (),
         strict: bool = False,
+        confirmations: ReadConfirmations | None = None,
     ) -> None:
         super().__init__(header, network)
         network = network or header.network
@@ -106,6 +108,7 @@ class TraceValidator(SafetyValidator):
         self._writes: dict[str, DiskPromises] = {}
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
+        self._confirmations = confirmations
         for server in (*header.servers, *header.learners):
             self._actions.add_server(server)
 
@@ -208,6 +211,11 @@ class TraceValidator(SafetyValidator):
             sequence = self._explained_with_sends(step, before, content, log)
         for action in sequence.taken:
             self._action_counts[action] += 1
+        if self._confirmations:
+            self._confirmations.note_step(step, sequence.now)
+            for answer in step.answers:
+                if violation := self._confirmations.check_answer(step.server, answer):
+                    self._note_deviation(violation)
         return sequence.now
 
     def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import is_accepted, severity_of
+from raftproof.adapter.findings.mistakes import UNGUARDED
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import StackFrame
 from raftproof.adapter.verdict import AdapterJudgement, KitSearch
@@ -33,8 +34,6 @@ from raftproof.wording import counted, listed, listed_briefly, server_phrase
 from raftspec import properties
 
 MAX_SHOWN_KINDS = 4
-
-WITHOUT_GUARDS = (properties.LINEARIZABLE_READS.name, properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name)
 
 OWN_TIMERS = "the library's own timers ran, at the same speed on all servers"
 FIRED_TIMERS = (
@@ -156,13 +155,15 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
             remark = "" if is_promised else ", which is not promised"
             text = f"{subject} neglects the duty {duty.name}{remark}. {duty.demand}"
             yield ReportRow("cause" if is_promised else "suspect", text)
+        elif deviation.first.rule == UNGUARDED:
+            yield ReportRow("cause", f"{deviation.guard}. {subject} {deviation.first.reason}.")
         else:
             text = deviation_text(deviation.first, subject)
             yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}. {text}")
     if is_safety and not found.causes:
-        reason = "the specification has no guards for reads and state machines, so begin with the last step"
-        if found.symptom.rule not in WITHOUT_GUARDS:
-            reason = "the violation does not depend on any deviation that was noticed"
+        reason = "the violation does not depend on any deviation that was noticed"
+        if found.symptom.rule == properties.LINEARIZABLE_READS.name:
+            reason = "no guard covers leases or the wait for a read index, so begin with the last step"
         yield ReportRow("cause", f"unknown: {reason}")
 
 
