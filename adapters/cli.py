@@ -12,28 +12,29 @@ from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.errors import RaftproofError, UsageError
 
-USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS]\n       [-- ADAPTER OPTIONS]"
+USAGE = "python -m adapters [NAME] [--build] [--check] [--fault FAULT]\n       [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
 
 DESCRIPTION = """\
 Build the adapter for a Raft library, and test the library.
 Without NAME, list the libraries.
 
 JUDGE OPTIONS are passed to `raftproof judge adapter` (see its --help), or to
-`raftproof judge threads` for a library that uses goroutines. ADAPTER OPTIONS
-replace the `options` in NAME/adapter.toml; NAME/README.md lists them.
+`raftproof judge threads` for a library that uses goroutines. With --check, they
+are passed to `raftproof check`. ADAPTER OPTIONS replace the `options` in
+NAME/adapter.toml; NAME/README.md lists them.
 """
 
 EPILOG = """\
 examples:
   python -m adapters etcd_raft
   python -m adapters etcd_raft --servers 5 --effort 0.1 -- -check-quorum
-  python -m adapters etcd_raft --terms 2 --writes 1 --crashes 1
+  python -m adapters etcd_raft --check --terms 2 --writes 1 --crashes 1
   python -m adapters etcd_raft --fault forget-vote --fail-fast
   python -m adapters liferaft --only scripts
   python -m adapters templates/go --only self-check
 
-exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build,
-  3 inconclusive, 4 vacuous, 5 deviates
+exit codes: 0 accept or holds, 1 reject or violated, 2 invalid arguments or a
+  failed build, 3 inconclusive, 4 vacuous, 5 deviates
 """
 
 
@@ -48,6 +49,7 @@ def argument_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("name", nargs="?", metavar="NAME", help="the library's directory in adapters/")
     parser.add_argument("--build", action="store_true", help="build the adapter, and print the command that starts it")
+    parser.add_argument("--check", action="store_true", help="explore small clusters with `raftproof check --adapter`")
     parser.add_argument(
         "--fault",
         choices=faulty.FAULTS,
@@ -73,16 +75,17 @@ def main(arguments: Sequence[str]) -> int:
             print_libraries()
             return 0
         if describe(chosen.name).mode == "threads":
-            if chosen.build or chosen.fault or adapter_options is not None:
+            if chosen.build or chosen.check or chosen.fault or adapter_options is not None:
                 raise UsageError(
                     f"{chosen.name} has no adapter to build or configure: `raftproof judge threads` runs it directly"
                 )
-            return judge("threads", os.path.relpath(ADAPTERS / chosen.name), judge_options)
+            return run_raftproof(["judge", "threads", os.path.relpath(ADAPTERS / chosen.name), *judge_options])
         command = adapter_command(chosen.name, adapter_options, chosen.fault)
         if chosen.build:
             print(shlex.join(command))
             return 0
-        return judge("adapter", shlex.join(command), judge_options)
+        tool = ["check", "--adapter"] if chosen.check else ["judge", "adapter"]
+        return run_raftproof([*tool, shlex.join(command), *judge_options])
     except RaftproofError as error:
         print(f"adapters: {error}", file=sys.stderr)
         return USAGE_ERROR
@@ -106,8 +109,7 @@ def adapter_command(name: str, options: Sequence[str] | None, fault: str | None)
     return faulty.with_fault(fault, command) if fault else command
 
 
-def judge(mode: str, subject: str, options: Sequence[str]) -> int:
-    """Run the judge. Print its command first, so that the user can repeat and vary it."""
-    arguments = ["judge", mode, subject, *options]
+def run_raftproof(arguments: Sequence[str]) -> int:
+    """Run raftproof. Print its command first, so that the user can repeat and vary it."""
     print(shlex.join(["raftproof", *arguments]), file=sys.stderr)
     return raftproof(arguments)

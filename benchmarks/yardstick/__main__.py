@@ -5,7 +5,7 @@
 The measurement has four stages:
 
 1. Build the adapter once, against a scratch copy of the library that contains all mutants behind switches.
-2. Record the judge's suite, without explorations, on the unmutated library.
+2. Record the judge's suite on the unmutated library.
 3. For each mutant, replay the recorded runs in which it changes a response, up to the first finding.
 4. Run the judge on groups of survivors, and replay each finding with one mutant at a time.
 

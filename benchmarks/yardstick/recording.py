@@ -19,11 +19,8 @@ from raftproof.adapter import judge_adapter
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import BEGIN, Adapter, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.replay import Schedule
-from raftproof.adapter.suite.rounds import METHODS
 from raftproof.errors import UsageError
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
-
-RECORDED_METHODS = [method for method in METHODS if method != "explorations"]
 
 EVENT_NUMBER_OFFSET = 1_000_000
 """A recovery names its writes and reads after its event numbers. These names must differ from all recorded ones."""
@@ -179,7 +176,7 @@ def record(schemata: Schemata, sample: Sequence[Mutant], effort: float, seed: in
         closing(AdapterProcess([*marks.command_prefix, *schemata.command()])) as process,
     ):
         adapter = RecordingAdapter(process, marks, sample)
-        judgement = judge_adapter(adapter, effort=effort, seed=seed, only=RECORDED_METHODS, workers=1)
+        judgement = judge_adapter(adapter, effort=effort, seed=seed, workers=1)
         raise_if_interrupted(judgement.open_conditions)
         adapter.finish_run()
     runs = list(adapter.runs.values())

@@ -9,7 +9,6 @@ from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 from benchmarks.yardstick.recording import (
-    RECORDED_METHODS,
     Recording,
     compare_responses,
     open_marks,
@@ -24,10 +23,11 @@ from raftproof.adapter.findings.baseline import extend_baseline
 from raftproof.adapter.findings.reproductions import deviation_symptoms, violation_symptom
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.replay import END_OF_RUN, Schedule, replay
+from raftproof.adapter.suite.rounds import METHODS
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom
 from raftproof.oracle.errors import NoResponseError
 
-JUDGED_METHODS = [method for method in RECORDED_METHODS if method != "self-check"]
+JUDGED_METHODS = [method for method in METHODS if method != "self-check"]
 """The self-check tests the adapter, and has no findings."""
 
 RESPONSE_TIMEOUT_S = 5.0

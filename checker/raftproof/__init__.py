@@ -28,7 +28,15 @@ from raftproof.verdict import Conclusion, Verdict, VerificationError
 from raftproof.version import __version__
 
 if TYPE_CHECKING:
-    from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule, scripted
+    from raftproof.adapter import (
+        AdapterJudgement,
+        AdapterResult,
+        ScriptedCluster,
+        check_adapter,
+        judge_adapter,
+        replay_schedule,
+        scripted,
+    )
     from raftproof.engine import (
         Counterexample,
         Faults,
@@ -95,6 +103,7 @@ __all__ = [
     "START",
     "ActionConstraint",
     "AdapterJudgement",
+    "AdapterResult",
     "Bounds",
     "Clock",
     "Conclusion",
@@ -134,6 +143,7 @@ __all__ = [
     "always_step",
     "assert_holds",
     "check",
+    "check_adapter",
     "check_deployment",
     "check_quorum_rule",
     "check_raft",

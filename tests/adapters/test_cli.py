@@ -47,7 +47,7 @@ def test_an_injected_fault_is_rejected_and_prevents_explorations(
     mine: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["mine", *QUICK, "--fail-fast", "--fault", "drop-vote"]) == 1
-    assert main(["mine", "--terms", "1", "--fault", "drop-vote"]) == 2
+    assert main(["mine", "--check", "--terms", "1", "--fault", "drop-vote"]) == 2
     assert 'expected "run"' in capsys.readouterr().err
 
 

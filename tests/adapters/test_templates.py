@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from adapters.catalogue import ADAPTERS
-from raftproof.adapter import judge_adapter
+from raftproof.adapter import check_adapter, judge_adapter
 from raftproof.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ask_adapter
@@ -32,9 +32,9 @@ def test_a_template_is_accepted(language: str) -> None:
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_kit_can_be_explored(language: str) -> None:
     bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True)
-    judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), explore=bounds, workers=1)
-    assert judgement.is_accepted, str(judgement)
-    assert [(each.ending, each.deviations) for each in judgement.explorations] == [("complete", ())]
+    result = check_adapter(toolchains.adapter(f"templates/{language}"), bounds)
+    assert result, str(result)
+    assert [(each.ending, each.deviations) for each in result.explorations] == [("complete", ())]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -66,9 +66,9 @@ def test_refusals_do_not_change_an_exploration(tmp_path: Path) -> None:
     bounds = Bounds(servers=2, terms=1, writes=1, forwarding=True)  # with forwarding, followers get writes, too
     states = []
     for adapter in (toolchains.adapter("templates/go"), silent):
-        judgement = judge_adapter(adapter, explore=bounds, workers=1)
-        assert judgement.is_accepted, str(judgement)
-        [exploration] = judgement.explorations
+        result = check_adapter(adapter, bounds)
+        assert result, str(result)
+        [exploration] = result.explorations
         assert exploration.ending == "complete"
         states.append(exploration.states)
     assert states[0] == states[1]
@@ -77,7 +77,7 @@ def test_refusals_do_not_change_an_exploration(tmp_path: Path) -> None:
 def test_a_script_and_an_exploration_find_a_commit_of_an_old_term(tmp_path: Path) -> None:
     buggy = [built_without(tmp_path, "go", " && r.termAt(index) == r.Term")]
     scripts = judge_adapter(buggy, only=["scripts"], fail_fast=True, workers=1)
-    exploration = judge_adapter(buggy, explore="Figure 8", fail_fast=True, workers=1)
-    for judgement in (scripts, exploration):
-        assert judgement.verdict == "reject", str(judgement)
-        assert "commit-of-old-terms" in judgement.findings[0].main.guards
+    exploration = check_adapter(buggy, explorations=["Figure 8"])
+    assert (scripts.verdict, exploration.verdict) == ("reject", "violated")
+    for result in (scripts, exploration):
+        assert "commit-of-old-terms" in result.findings[0].main.guards

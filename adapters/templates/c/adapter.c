@@ -182,7 +182,8 @@ static KitState state(KitHost *host) {
 
 static KitEntry entry(KitHost *host, uint64_t index) { return kit_entry_of(raft_entry(host->server, index)); }
 
-// LIBRARY: every other field on which a later step can depend. The kit adds the state, the log and the disk.
+// Optional, and only for `raftproof check --adapter`: every other field on which a later step can depend. Until you
+// need that command, you can delete this function. The kit adds the state, the log and the disk.
 static void dump(KitHost *host) {
     const Raft *r = host->server;
     KIT_DUMP(r->votes);

@@ -21,7 +21,8 @@ func main() {
 		Name: "tiny Raft in Go",
 		New:  func(host *kit.Host[Message]) kit.Server[Message] { return &server{host: host} },
 		Can:  []string{"run", "crash_after", "batch"},
-		// LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.randomTimeout".
+		// Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
+		// step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
 		LeftOut: []string{},
 	})
 }

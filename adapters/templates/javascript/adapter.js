@@ -88,6 +88,7 @@ serve({
   ],
   // LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
   options: { max_entries: [64, 1, 2] },
-  // LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.randomTimeout".
+  // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
+  // step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
   leftOut: [],
 });

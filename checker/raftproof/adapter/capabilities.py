@@ -28,8 +28,6 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
     """
     cluster = AdapterCluster(adapter, setup, "properties")
     can = cluster.can
-    if "own_timers" in can:
-        can -= {"run"}  # an exploration must fire the timers directly
     if "change" not in can:
         with suppress(AdapterError):  # it may know nothing of spares
             trial = AdapterCluster(adapter, setup.resized(len(setup.members), 1), "nothing")

@@ -151,7 +151,12 @@ def named_bounds(context: typer.Context) -> set[str]:
 
 def refuse_for_model(context: typer.Context, allowed: Collection[str]) -> None:
     """Raise UsageError if the command line has a parameter that does not apply to a model of the user."""
+    refuse_options(context, context.params.keys() - allowed, "a model file, which has its own bounds")
+
+
+def refuse_options(context: typer.Context, names: Collection[str], other: str) -> None:
+    """Raise UsageError if the command line has one of the named parameters, which cannot be combined with `other`."""
     for parameter in context.command.params:
         source = context.get_parameter_source(parameter.name or "")
-        if source and source.name == "COMMANDLINE" and parameter.name not in allowed:
-            raise UsageError(f"{parameter.opts[0]} cannot be combined with a model file, which has its own bounds")
+        if source and source.name == "COMMANDLINE" and parameter.name in names:
+            raise UsageError(f"{parameter.opts[0]} cannot be combined with {other}")

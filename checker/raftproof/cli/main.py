@@ -180,11 +180,20 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
         advice = f"raftproof {parser.name} --help lists all options"
         if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
             return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
+        if parser.name == "judge adapter" and is_exploration_option(option := error.option_name):
+            return UsageError(f"{option} is for explorations: use `raftproof check --adapter COMMAND {option} ...`")
         if error.option_name == "--adapter":
             advice = "for another library, use raftproof judge adapter COMMAND"
         return unknown_name("option", error.option_name, [*options, "--help"], advice)
     message = error.format_message().removesuffix(".")
     return UsageError(message[:1].lower() + message[1:])
+
+
+def is_exploration_option(option: str) -> bool:
+    from raftproof.cli.bounds import BOUND_OPTIONS  # it loads the model, which most commands do not need
+
+    name = option.removeprefix("--").removeprefix("no-").replace("-", "_")
+    return name in (*BOUND_OPTIONS, "candidates", "cut", "exploration", "max_states")
 
 
 def prepare_own_process(arguments: Sequence[str]) -> None:

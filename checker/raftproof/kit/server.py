@@ -182,8 +182,8 @@ class Server(ABC):
               default) or "appended".
         can: The optional features that your server supports. Each feature that you list enables more tests.
 
-            - "run": raftproof may search your server's states exhaustively. The server must be deterministic, and must
-              keep all its state in `self`, not in files, globals or suspended coroutines.
+            - "run": `check_adapter` may search your server's states exhaustively. The server must be deterministic, and
+              must keep all its state in `self`, not in files, globals or suspended coroutines. The judge ignores "run".
             - "learners": the library supports non-voting members.
             - "pre_vote": your server uses PreVote when `self.host.pre_vote` is true.
             - "batch": your server sends at most `self.host.batch` entries in one AppendEntries.

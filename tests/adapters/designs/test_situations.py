@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from raftproof import judge_adapter, scripted
+from raftproof.adapter import check_adapter
 from raftproof.adapter.descriptions import describe_difference
 from raftproof.adapter.findings.causes import causes_of
 from raftproof.adapter.findings.story import story_of
@@ -90,4 +91,4 @@ def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
     ],
 )
 def test_an_exploration_accepts(name, bounds):
-    assert judge_adapter(DESIGNS[name].build(), explore=bounds)
+    assert check_adapter(DESIGNS[name].build(), bounds)

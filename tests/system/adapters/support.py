@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from adapters.faulty import with_fault
-from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, scripted
+from raftproof.adapter import AdapterJudgement, AdapterResult, ScriptedCluster, judge_adapter, scripted
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter
 from raftproof.raft import Bounds
@@ -64,17 +64,13 @@ def assert_random_runs_find(
     return discover(lambda seed: sampled(command, servers, seed=seed, **options), is_found)
 
 
-def explored(command: Sequence[str], bounds: Bounds | str, **options: Any) -> AdapterJudgement:
-    return judge_adapter(command, explore=bounds, workers=1, **options)
-
-
 def self_check_answers(command: Sequence[str]) -> set[str]:
     """Return the distinct answers to the applicable questions of the self-check."""
     questions = judge_adapter(command, only=["self-check"], workers=1).questions
     return {question.answer for question in questions} - {"not_applicable"}
 
 
-def violated(judgement: AdapterJudgement) -> set[str]:
+def violated(judgement: AdapterJudgement | AdapterResult) -> set[str]:
     """Return the violated safety properties."""
     symptoms = (each.symptom for finding in judgement.findings for each in finding.reproductions)
     return {symptom.rule for symptom in symptoms if symptom.kind == "safety"}

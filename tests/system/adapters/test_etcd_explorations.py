@@ -11,15 +11,13 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import go_program
+from raftproof import check_adapter
 from raftproof.adapter.process import AdapterProcess
 from raftproof.raft import Bounds
 from raftproof.raft.suite import SUITE
 from tests.system.adapters.support import (
     ETCD_FAULTS,
-    KNOWN_NEGLECTS,
     REMOVED_LEADER,
-    explored,
-    is_fault_found,
     violated,
 )
 
@@ -35,31 +33,31 @@ def command(program: Path, *options: str) -> list[str]:
 
 
 def test_two_terms_and_an_entry(etcd_raft: Path) -> None:
-    judgement = explored(command(etcd_raft), Bounds(terms=2, writes=1))
-    assert judgement.is_accepted, str(judgement)
-    assert [(each.ending, each.states, each.deviations) for each in judgement.explorations] == [("complete", 2163, ())]
+    result = check_adapter(command(etcd_raft), Bounds(terms=2, writes=1))
+    assert result.is_positive, str(result)
+    assert [(each.ending, each.states, each.deviations) for each in result.explorations] == [("complete", 2163, ())]
 
 
 def test_the_old_voters_alone_may_commit_a_joint_configuration(etcd_raft: Path) -> None:
     bounds = next(exploration.bounds for exploration in SUITE if exploration.name == "joint consensus")
-    assert not violated(explored(command(etcd_raft), replace(bounds, crashes=0)))
+    assert not violated(check_adapter(command(etcd_raft), replace(bounds, crashes=0)))
 
 
 def test_figure_8(etcd_raft: Path) -> None:
-    judgement = explored(command(etcd_raft), FIGURE_8)
-    assert judgement.is_accepted, str(judgement)
+    result = check_adapter(command(etcd_raft), FIGURE_8)
+    assert result.is_positive, str(result)
 
 
 @pytest.mark.parametrize("fault", ETCD_FAULTS)
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
-    judgement = explored(command(etcd_raft, "-fault", fault), WITH_A_FAULT[fault], fail_fast=True)
-    assert is_fault_found(judgement), str(judgement)
+    result = check_adapter(command(etcd_raft, "-fault", fault), WITH_A_FAULT[fault])
+    assert result.findings, str(result)
 
 
 def test_a_removed_leader_answers_a_stale_read(etcd_raft: Path) -> None:
-    assert violated(explored(command(etcd_raft), REMOVED_LEADER)) == {"Linearizable Reads"}
+    assert violated(check_adapter(command(etcd_raft), REMOVED_LEADER)) == {"Linearizable Reads"}
     stepping_down = command(etcd_raft, "-step-down-on-removal")
-    assert explored(stepping_down, REMOVED_LEADER, allow=KNOWN_NEGLECTS["etcd_raft"]).is_accepted
+    assert check_adapter(stepping_down, REMOVED_LEADER).is_positive
 
 
 def test_the_stale_read_without_raftproof(etcd_raft: Path) -> None:
@@ -94,4 +92,4 @@ def test_no_field_that_is_left_out_hides_a_fault(etcd_raft: Path) -> None:
     for field in fields:
         for fault in ("forget-vote", "lose-entry-on-restart", "flip-reject"):
             buggy = command(etcd_raft, "-fault", fault, "-leave-out", field)
-            assert not explored(buggy, WITH_A_FAULT[fault], fail_fast=True).is_accepted, (field, fault)
+            assert not check_adapter(buggy, WITH_A_FAULT[fault]).is_positive, (field, fault)

@@ -7,30 +7,30 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import BUILD
+from raftproof import check_adapter
 from raftproof.raft import Bounds
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     REMOVED_LEADER,
-    explored,
     violated,
 )
 
 
 @pytest.mark.parametrize("name", ["dragonboat", "microraft", "noraft", "raft_rs"])
 def test_an_election_and_a_crash(name: str) -> None:
-    judgement = explored(adapter(name), Bounds(terms=1, writes=0, crashes=1))
-    assert judgement.violation is None, str(judgement)
-    assert [each.ending for each in judgement.explorations] == ["complete"]
+    result = check_adapter(adapter(name), Bounds(terms=1, writes=0, crashes=1))
+    assert result.verdict in ("holds", "deviates"), str(result)
+    assert [each.ending for each in result.explorations] == ["complete"]
 
 
 def test_little_raft_elects_two_leaders() -> None:
-    judgement = explored(adapter("little_raft"), Bounds(terms=2, writes=0, crashes=0), network="fifo")
-    assert "Election Safety" in violated(judgement), str(judgement)
+    result = check_adapter(adapter("little_raft"), Bounds(terms=2, writes=0, crashes=0), network="fifo")
+    assert "Election Safety" in violated(result), str(result)
 
 
 def test_a_removed_leader_of_raft_rs_answers_a_stale_read() -> None:
-    assert violated(explored(adapter("raft_rs"), REMOVED_LEADER)) == {"Linearizable Reads"}
-    assert explored(adapter("raft_rs", "--step-down-on-removal"), REMOVED_LEADER).is_accepted
+    assert violated(check_adapter(adapter("raft_rs"), REMOVED_LEADER)) == {"Linearizable Reads"}
+    assert check_adapter(adapter("raft_rs", "--step-down-on-removal"), REMOVED_LEADER).is_positive
 
 
 def test_the_stale_read_without_raftproof() -> None:

@@ -8,7 +8,7 @@ mod raft;
 use kit::{Host, Library, Server, Setup, State};
 use raft::{Body, Durable, Effect, Entry, Message, Raft, Role};
 
-/// The hash covers all that `Debug` shows.
+/// The state hash of `raftproof check --adapter` covers all that `Debug` shows.
 #[derive(Debug, Default)]
 struct Adapter {
     raft: Raft,
@@ -17,7 +17,8 @@ struct Adapter {
 
 fn main() {
     let library = Library {
-        // LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.random_timeout".
+        // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
+        // step depends on them, such as "Raft.logger" or "Raft.random_timeout".
         left_out: vec![],
         ..Library::new("tiny Raft in Rust", &["run", "crash_after", "batch"])
     };

@@ -6,10 +6,11 @@ state, and each input is tried once per state. The engines then combine the serv
 This division into local and global exploration follows DeMeter (Guo et al., "Practical software model checking via
 dynamic interface reduction", SOSP 2011).
 
+- `api` and `result`: `check_adapter`, which `raftproof check --adapter` calls, and its result.
 - `library`: the states of the library's servers, and the requests that find them. `views` extracts their visible parts.
 - `audit`: tests that states with equal hashes behave alike, which a complete exploration assumes.
 - `dumps`: the fields in which states differ, for reports.
 - `process`: wraps a server as a model process, and judges its steps. `system` adds bounds, symmetry and properties.
-- `bounds`: restricts the bounds to what an adapter supports.
-- `search`: runs one exploration. `behaviours` turns its counterexamples and other behaviours into schedules.
+- `bounds`: chooses the explorations, and restricts them to what an adapter supports.
+- `search`: runs one exploration. `behaviours` turns its counterexamples into schedules.
 """

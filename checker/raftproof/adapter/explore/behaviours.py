@@ -1,8 +1,7 @@
 """Convert behaviours of a library's model into schedules, which a whole cluster can replay without hashes."""
 
 from collections import defaultdict, deque
-from collections.abc import Hashable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -11,14 +10,9 @@ from raftproof.adapter.explore.library import LibraryInput
 from raftproof.adapter.explore.process import LibraryMessage, LibrarySteps
 from raftproof.adapter.protocol import BEGIN, ClusterEvent
 from raftproof.engine import Counterexample, Event
-from raftproof.engine.protocol import SearchAborted
 from raftproof.engine.result import GlobalState
-from raftproof.engine.semantics import Semantics, Successor
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Deliver, Network, Step
 from raftproof.raft.process import CrashWithin
-
-MAX_EXPANDED_STATES = 400
 
 
 class ModelTransition(NamedTuple):
@@ -29,44 +23,8 @@ class ModelTransition(NamedTuple):
     step: Step | None
 
 
-Transitions = tuple[ModelTransition, ...]
-
-
 def transitions_of(found: Counterexample) -> list[ModelTransition]:
     return list(map(ModelTransition, found.states, found.events, found.steps))
-
-
-def novel_behaviours(semantics: Semantics, rng: Rng) -> list[Transitions]:
-    """Return behaviours that together pass through many different states. None is a prefix of another.
-
-    A state is expanded only if two of its servers have never been in their states together, or if its step has sent a
-    new message: a search of width 2 (Lipovetzky and Geffner, "Width and serialization of classical planning problems",
-    ECAI 2012). Random walks would rarely reach the end of a long sequence, such as two membership changes.
-    """
-    seen: set[Hashable] = set()
-    frontier: list[tuple[GlobalState, Transitions]] = [(semantics.initial(), ())]
-    leaves = []
-    for _ in range(MAX_EXPANDED_STATES):
-        if not frontier:
-            break
-        state, behaviour = frontier.pop(rng.below(len(frontier)))
-        waiting = len(frontier)
-        for event, step, after, _ in known_successors(semantics, state):
-            if after is None or step is None:
-                continue
-            facts = {*((event.pid, step.state, other) for other in after.processes), *step.sends}
-            if not facts <= seen:
-                seen |= facts
-                frontier.append((after, (*behaviour, ModelTransition(state, event, step))))
-        if len(frontier) == waiting:
-            leaves.append(behaviour)
-    return leaves + [behaviour for _, behaviour in frontier]
-
-
-def known_successors(semantics: Semantics, state: GlobalState) -> Iterator[Successor]:
-    """Yield the successors of a state, until the library may execute no more steps."""
-    with suppress(SearchAborted):
-        yield from semantics.successors(state)
 
 
 def library_inputs(

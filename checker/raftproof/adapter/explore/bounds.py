@@ -1,11 +1,12 @@
 """Restrict bounds, or the explorations of the suite, to the features that an adapter supports."""
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.system import NEEDED_EVERYWHERE
 from raftproof.adapter.protocol import server_names
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, known_name
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
@@ -35,41 +36,19 @@ FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
 LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
 """Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
 
+TWO_TERMS = Exploration("two terms", Bounds(terms=2, writes=0))
+ONE_WRITE = Exploration("one write", Bounds(terms=1, writes=1))
+
 EXPLORATIONS = {
     exploration.name: exploration.restricted()
-    for exploration in (*BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))
+    for exploration in (TWO_TERMS, ONE_WRITE, *BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))
     if exploration is not FIVE_SERVER_ELECTIONS
 }
-"""An adapter is not explored term by term, so it needs the restrictions. Scripts and random runs cover elections among
-five servers."""
+"""An adapter is not explored term by term, so it needs the restrictions. Elections among five servers would be too
+large even with them."""
 
-FIRST_EXPLORATIONS = (
-    "one server",
-    "reads of a removed leader",
-    "snapshots",
-    "a removal and a restart",
-    "liveness",
-    "crash points",
-    "learners",
-    "flow control",
-    "joint consensus",
-    "lost snapshots",
-    "late snapshots",
-    "reads of a deposed leader",
-    "learners and snapshots",
-    "PreVote",
-    "writes with 7 voters",
-    "replication",
-    "five servers",
-    "members and crashes",
-    "new leader",
-    "members",
-    "members from a snapshot",
-    "transfer",
-    "Figure 8",
-    "elections",
-)
-"""They reach the most for their cost. The others follow in the order of our own suite."""
+DEFAULT_EXPLORATIONS = ("one server", "crash points", "one write", "learners", "lost snapshots", "PreVote", "two terms")
+"""The explorations that run without options. They are small enough for most libraries to finish them."""
 
 
 def lacking(capabilities: Capabilities, bounds: Bounds) -> dict[str, str]:
@@ -78,10 +57,21 @@ def lacking(capabilities: Capabilities, bounds: Bounds) -> dict[str, str]:
     return {bound: needed for bound, needed in needs if getattr(bounds, bound) and needed not in capabilities.can}
 
 
+def require_hashes(capabilities: Capabilities) -> None:
+    """Raise UsageError unless an adapter can be explored at all."""
+    library = capabilities.library
+    if "own_timers" in capabilities.can:  # an exploration must fire the timers directly
+        raise UsageError(f"{library} cannot be explored, because it owns its timers: use raftproof judge adapter")
+    if "run" not in capabilities.can:
+        raise UsageError(
+            f'{library} cannot be explored without hashes: expected "run" in its "can" (see `raftproof docs '
+            "guides/adapter`), or use raftproof judge adapter, which needs no hashes"
+        )
+
+
 def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
     """Raise UsageError unless an adapter can follow the bounds."""
-    if "run" not in capabilities.can:
-        raise UsageError(f'{capabilities.library} cannot be explored without hashes: expected "run" in its "can"')
+    require_hashes(capabilities)
     for bound, needed in lacking(capabilities, bounds).items():
         option = "--" + bound.replace("_", "-")
         raise UsageError(f'{option} is not possible with {capabilities.library}: expected "{needed}" in its "can"')
@@ -106,12 +96,31 @@ def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration 
     return Exploration(exploration.name, bounds, (*NEEDED_EVERYWHERE, *exploration.must_reach))
 
 
-def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:
-    """Return the explorations of our own suite that an adapter can follow, the most productive first."""
-    rank = {name: position for position, name in enumerate(FIRST_EXPLORATIONS)}
-    ordered = sorted(EXPLORATIONS.values(), key=lambda exploration: rank.get(exploration.name, len(rank)))
-    possible = filter(None, (fitted(exploration, capabilities) for exploration in ordered))
-    return [exploration for exploration in possible if servers in (None, exploration.bounds.servers)]
+def explorations_for(capabilities: Capabilities) -> list[Exploration]:
+    """Return the built-in explorations that an adapter can follow. Raises UsageError if it has no hashes."""
+    require_hashes(capabilities)
+    return list(filter(None, (fitted(exploration, capabilities) for exploration in EXPLORATIONS.values())))
+
+
+def plan_explorations(
+    capabilities: Capabilities, bounds: Bounds | None, names: Collection[str], network: Network | None
+) -> list[Exploration]:
+    """Return the explorations for the arguments of `check_adapter`. Raises UsageError if one is not possible."""
+    if bounds is not None:
+        if names:
+            raise UsageError("--exploration cannot be combined with bounds: an exploration has its own")
+        bounds = replace(bounds, network=network or min(bounds.network, capabilities.network, key=FAULTS.index))
+        require_capable(capabilities, bounds)
+        return [Exploration("your bounds", bounds)]
+    if network is not None:
+        raise UsageError("a network needs bounds: the built-in explorations use the network that the adapter declares")
+    possible = {exploration.name: exploration for exploration in explorations_for(capabilities)}
+    chosen = [known_name("exploration", name, EXPLORATIONS, "--list shows the names") for name in names]
+    for name in chosen:
+        if name not in possible:
+            needed = next(iter(lacking(capabilities, EXPLORATIONS[name].bounds).values()))
+            raise UsageError(f'"{name}" is not possible with {capabilities.library}: expected "{needed}" in its "can"')
+    return [possible[name] for name in dict.fromkeys(chosen or DEFAULT_EXPLORATIONS) if name in possible]
 
 
 def in_words(bounds: Bounds, capabilities: Capabilities) -> str:

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.audit import MIN_AUDITED, audit, replay_new_state, verify
-from raftproof.adapter.explore.behaviours import events_of, library_inputs, novel_behaviours, transitions_of
+from raftproof.adapter.explore.behaviours import events_of, library_inputs, transitions_of
 from raftproof.adapter.explore.dumps import growing_fields, multiplying_fields
 from raftproof.adapter.explore.library import Library, StepLimitError, TimeLimitError, UnsoundHashError
 from raftproof.adapter.explore.process import EndlessStateError, LibrarySteps
@@ -20,8 +20,6 @@ from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.adapter.schedules.macro_steps import cut_off_committed_entries
 from raftproof.budget import INTERRUPTED
 from raftproof.engine import Counterexample, Result, check
-from raftproof.engine.semantics import Semantics
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.findings.budget import OUT_OF_TIME
 from raftproof.judgement import Violation
@@ -31,10 +29,7 @@ from raftproof.oracle.trace.guards import GUARDS
 from raftproof.raft.bounds import Bounds
 from raftspec import properties
 
-Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash"]
-
-MAX_FURTHER_STEPS = 1_000
-"""For the behaviours of an exploration that has ended at its limit."""
+Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash", "unsupported"]
 
 MAX_HIDDEN_STEPS = 2
 """For each server, if its hidden steps never end: enough to send a numbered request again, and once more."""
@@ -177,7 +172,8 @@ class LibraryExploration:
         if not result.complete and self._deadline is not None and time.time() >= self._deadline:
             raise TimeLimitError
         if not result.complete:
-            reason = f"reached {self._max_steps:,} steps of the library" if self._steps.failure else str(result.limit)
+            limit = f"{self._max_steps:,} steps of the library" if self._steps.failure else result.limit
+            reason = f"a limit was reached ({limit})"
             return replace(summary, ending="limit", reason=reason, multiplying_fields=multiplying_fields(self._library))
         summary = replace(summary, audited_steps=audit(self._library, 0 if self._max_steps else MIN_AUDITED))
         if result.verdict == "vacuous":
@@ -236,14 +232,6 @@ class LibraryExploration:
         self._allowed |= GUARDS.keys() & unsafe
         self._begin()
         return ""
-
-    def behaviours(self, number: int, seed: int) -> list[Schedule]:
-        """Return some behaviours of the explored model. Not valid after a finding, or another "begin"."""
-        self._library.max_calls = self._library.calls + MAX_FURTHER_STEPS
-        rng = Rng(seed)
-        found = novel_behaviours(Semantics(library_system(self._steps)), rng)
-        chosen = [found.pop(rng.below(len(found))) for _ in range(min(number, len(found)))]
-        return [Schedule(self._setup, events_of(self._steps, each)) for each in chosen]
 
 
 def ends_alike(cluster: AdapterCluster, found: Counterexample, viewer: Viewer) -> bool:

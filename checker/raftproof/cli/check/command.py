@@ -59,7 +59,14 @@ FOR_MODELS = {"model", "settings", "only", "mode", "symmetry", "workers", "json"
 FOR_MODELS |= asdict(SearchLimits()).keys()
 
 SEARCH = o.OptionGroup("Search")
+LIBRARY = o.OptionGroup("Another Raft library")
 
+ADAPTER = LIBRARY.option(
+    "COMMAND",
+    "Check the safety of the library behind this adapter, which must hash its states; see `raftproof docs "
+    "guides/adapter`. Its servers are named 1, 2 and so on, and --network defaults to the network that it declares.",
+)
+ALLOW = LIBRARY.option("GUARD", "With --adapter, accept steps that break this guard of the specification (repeatable).")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pairs of servers, such as s0-s1.")
 MODE = SEARCH.option(
     "MODE",
@@ -118,6 +125,8 @@ def check(
     mutant: o.MutantOption = None,
     only: o.PropertyOption = None,
     settings: o.SetOption = None,
+    adapter: Annotated[str | None, ADAPTER] = None,
+    allow: Annotated[list[str] | None, ALLOW] = None,
     exploration: Annotated[list[str] | None, EXPLORATION] = None,
     mode: Annotated[str | None, MODE] = None,
     symmetry: Annotated[bool, SYMMETRY] = True,
@@ -161,7 +170,11 @@ def check(
     lead to a property violation. This part of the search may exceed the bounds that you set.
 
     To check your own protocol, pass a Python file that defines SYSTEM and PROPERTIES; see `raftproof docs
-    guides/protocols`. To check another Raft library, use `raftproof judge adapter`.
+    guides/protocols`.
+
+    To check another Raft library, pass --adapter. The command then explores your bounds without levels, or else a few
+    small clusters, in one process. It checks only safety, so begin with `raftproof judge adapter`. The adapter runs
+    with your user's rights, without a sandbox.
 
     Exit codes:
       0  holds
@@ -177,6 +190,7 @@ def check(
       raftproof check
       raftproof check --rules my_rules:MyRaft
       raftproof check my_model.py --set N=4
+      raftproof check --adapter ./adapter --terms 2 --writes 1 --crashes 0
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness
       raftproof check --servers 5 --max-seconds 60
       raftproof check --servers 2 --network fifo
@@ -185,7 +199,8 @@ def check(
       raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cases
     """
     bounds = parse_bounds(bound_options)
-    bounds = restrict_bounds(bounds, candidates, cut, [f"s{server}" for server in range(bounds.all_servers)])
+    names = [f"s{server}" if adapter is None else str(server + 1) for server in range(bounds.all_servers)]
+    bounds = restrict_bounds(bounds, candidates, cut, names)
     variant = variant_name(mutant, rules)
     variant_named(variant)  # refuse an unknown mutant before any worker starts
     options = CheckOptions(
@@ -202,16 +217,33 @@ def check(
         save=save,
         verbose=verbose,
     )
+    if adapter is not None:
+        from raftproof.cli.check.adapter import check_library  # the other checks need not load the oracle
+
+        return check_library(context, adapter, bounds, options, exploration or (), allow or (), list_only)
+    refuse_given({"--allow": allow}, "applies only to another library: add --adapter COMMAND")
     graph_options = GraphOptions(graph, graph_max_states) if graph else None
     if model is not None:
         return check_model(context, model, settings or (), options, graph_options)
     refuse_given({"--set": settings}, "needs a user-defined model: give the model's file")
+    return check_built_in(bounds, named_bounds(context), exploration, list_only, options, graph_options)
+
+
+def check_built_in(
+    bounds: Bounds,
+    named: Collection[str],
+    exploration: Sequence[str] | None,
+    list_only: bool,
+    options: CheckOptions,
+    graph: GraphOptions | None,
+) -> int:
+    """Explore our own Raft within the bounds if any are `named`, or else run the suite; return the exit code."""
     if options.mode == "variables":
         raise UsageError("--mode variables needs a model with shared variables: give its file, or omit the mode")
-    of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
-    if (named := named_bounds(context)) and not list_only:
+    of_one = {"--graph": graph, "--cases": options.cases, "--checkpoint": options.checkpoint}
+    if named and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: an exploration has its own")
-        return check_bounds(bounds, named, options, graph_options)
+        return check_bounds(bounds, named, options, graph)
     refuse_given(of_one, "applies to a single exploration, not to the suite: give a bound, such as --servers 3")
     return check_suite(options, exploration or (), list_only)
 

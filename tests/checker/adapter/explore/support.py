@@ -1,15 +1,19 @@
 """Explore an adapter in this process."""
 
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from typing import Any
+from unittest.mock import patch
 
 from raftimpl.core.raft import Raft
-from raftproof.adapter import AdapterJudgement, judge_adapter
+from raftproof.adapter import AdapterResult, check_adapter
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
 from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.reference import ReferenceServer
 from raftproof.kit import Cluster
 from raftproof.raft import Bounds
+from tests.checker.adapter.adapters import Ask, Changed
 
 TINY = Bounds(servers=2, terms=1, writes=0)
 
@@ -19,9 +23,27 @@ def explored(adapter: Adapter, bounds: Bounds = TINY, **options: Any) -> Explora
     return LibraryExploration(adapter, bounds).explore(**options)
 
 
-def judged(adapter: Adapter, bounds: Bounds = TINY, **options: Any) -> AdapterJudgement:
-    """Run the search, shrink its findings, and recover from some of its states."""
-    return judge_adapter(adapter, explore=bounds, network=bounds.network, only=["explorations"], workers=1, **options)
+def without_self_check() -> AbstractContextManager[Any]:
+    """Skip the self-check, which takes longer than a tiny exploration."""
+    return patch("raftproof.adapter.explore.api.run_self_check", return_value=())
+
+
+def checked(adapter: Adapter, bounds: Bounds | None = TINY, **options: Any) -> AdapterResult:
+    """Run the search, and shrink its counterexamples."""
+    with without_self_check():
+        return check_adapter(adapter, bounds, **options)
+
+
+def declaring(can: Sequence[str], network: str = "unordered") -> Adapter:
+    """Return the reference adapter with other capabilities and another network."""
+
+    def change(request: Any, ask: Ask) -> Any:
+        response = ask(request)
+        if request["do"] == "begin":
+            return response | {"can": can, "header": response["header"] | {"network": network}}
+        return response
+
+    return Changed(change)
 
 
 def adapter_of(server: type[ReferenceServer]) -> Cluster:

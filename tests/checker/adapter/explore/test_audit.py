@@ -8,16 +8,17 @@ from raftimpl.core import types as core
 from raftproof.adapter.reference import ReferenceServer
 from raftproof.kit import Host
 from raftproof.raft import Bounds
-from tests.checker.adapter.explore.support import adapter_of, explored, judged
+from tests.checker.adapter.adapters import sampled
+from tests.checker.adapter.explore.support import adapter_of, checked, explored
 
 NONCES = count()
 
 
 def doubt_about(server: type[ReferenceServer], bounds: Bounds) -> tuple[str, str]:
-    judgement = judged(adapter_of(server), bounds)
-    (summary,) = judgement.explorations
-    assert (judgement.verdict, summary.ending) == ("inconclusive", "unsound hash")
-    return judgement.inconclusive_reason, "\n".join(summary.explanation)
+    result = checked(adapter_of(server), bounds)
+    (summary,) = result.explorations
+    assert (result.verdict, summary.ending) == ("inconclusive", "unsound hash")
+    return result.conclusion.open_conditions[0], "\n".join(summary.explanation)
 
 
 class WithoutCommitIndex(ReferenceServer):
@@ -28,6 +29,10 @@ def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
     limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
     assert limit == "states with equal hashes behave differently"
     assert "end with different terms, votes, roles, logs or commit indexes" in text
+
+
+def test_the_judge_does_not_depend_on_the_hash() -> None:
+    assert sampled(adapter_of(WithoutCommitIndex), 100, only=(), servers=2).verdict == "accept"
 
 
 class HidesABug(ReferenceServer):
@@ -91,6 +96,6 @@ class RemembersSenders(ReferenceServer):
 @pytest.mark.thorough
 def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
     bounds = Bounds(terms=1, writes=0)
-    judgement = judged(adapter_of(RemembersSenders), bounds, max_states=10)
-    assert judgement.verdict == "inconclusive"
-    assert judgement.explorations[0].multiplying_fields[0] == "RemembersSenders.last_senders"
+    result = checked(adapter_of(RemembersSenders), bounds, max_states=10)
+    assert result.verdict == "inconclusive"
+    assert result.explorations[0].multiplying_fields[0] == "RemembersSenders.last_senders"

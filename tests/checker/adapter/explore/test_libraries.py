@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.adapter import judge_adapter
+from raftproof.adapter import check_adapter
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
@@ -20,11 +20,10 @@ from raftproof.kit import Cluster, Host
 from raftproof.kit.stepped_loop import SteppedLoop
 from raftproof.model import Network
 from raftproof.raft import Bounds
-from raftproof.report.findings.adapters import adapter_report
-from raftproof.report.findings.text import report_text
+from raftproof.report.findings.explorations import result_text
 from raftproof.report.narration.schedules import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, mutant
-from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
+from tests.checker.adapter.explore.support import TINY, adapter_of, checked, explored
 from tests.checker.adapter.test_recovery import NeverRests
 from tests.support.marks import thorough
 
@@ -142,11 +141,11 @@ class FailsAtAppendEntries(ReferenceServer):
 
 
 def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
-    judgement = judged(adapter_of(FailsAtAppendEntries))
-    (finding,) = judgement.findings
+    result = checked(adapter_of(FailsAtAppendEntries))
+    (finding,) = result.findings
     assert finding.kind == "panic"
     server = finding.main.saved.steps[-1].server
-    shown = " ".join(report_text(adapter_report(judgement)).partition("✗ This step fails")[0].split())
+    shown = " ".join(result_text(result, verbose=True).partition("✗ This step fails")[0].split())
     assert f"{len(finding.main.saved.steps)}. server {server} gets " in shown
     assert "because it receives AppendEntries" in shown
     narration = narrate_schedule(finding.main.saved)
@@ -185,20 +184,20 @@ class NumbersItsRequests(ReferenceServer):
 
 
 def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
-    judgement = judged(
+    result = checked(
         Cluster("numbered", partial(NumbersItsRequests, NeverRests)),
         with_fields(TINY, candidates={1: 0}),
         max_states=20_000,
     )
-    (summary,) = judgement.explorations
-    assert (judgement.verdict, summary.ending) == ("accept", "complete")
+    (summary,) = result.explorations
+    assert (result.verdict, summary.ending) == ("holds", "complete")
     assert "NumbersItsRequests.sent" in summary.growing_fields
-    assert "change only hidden state" in " ".join(report_text(adapter_report(judgement)).split())
+    assert "change only hidden state" in " ".join(str(result).split())
 
 
 def test_an_exploration_names_the_guard_of_a_deviation() -> None:
-    judgement = judged(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
-    assert "Raft forbids this (lead-without-a-quorum)" in report_text(adapter_report(judgement))
+    result = checked(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
+    assert "Raft forbids this (lead-without-a-quorum)" in str(result)
 
 
 class WaitsInAFuture(ReferenceServer):
@@ -208,13 +207,13 @@ class WaitsInAFuture(ReferenceServer):
 
 
 def test_a_state_that_cannot_be_hashed_is_one_clear_error() -> None:
-    (error,) = judged(adapter_of(WaitsInAFuture)).adapter_errors
-    assert error.endswith('the Future in WaitsInAFuture.waiting: it holds suspended code, so remove "run" from can')
+    with pytest.raises(AdapterError, match=r'WaitsInAFuture\.waiting: it holds suspended code, so remove "run"'):
+        checked(adapter_of(WaitsInAFuture))
 
 
-@pytest.mark.parametrize("requests", [30, 1_550, 1_750, 2_050])
+@pytest.mark.parametrize("requests", [30, 1_550])
 def test_the_time_limit_ends_an_exploration_at_the_next_request(requests: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each request takes a second. The limits fall into the self-check, the search, its audit, and the recoveries."""
+    """Each request takes a second. The limits fall into the self-check, and into the exploration."""
     asked = []
 
     def ask_slowly(request: Mapping[str, Any], ask: Ask) -> Any:
@@ -222,6 +221,6 @@ def test_the_time_limit_ends_an_exploration_at_the_next_request(requests: int, m
         return ask(request)
 
     monkeypatch.setattr(time, "time", lambda: float(len(asked)))
-    judgement = judge_adapter(Changed(ask_slowly), explore=Bounds(servers=2, terms=1, writes=0), max_seconds=requests)
-    assert (judgement.verdict, judgement.inconclusive_reason) == ("inconclusive", "the time limit was reached")
+    result = check_adapter(Changed(ask_slowly), Bounds(servers=2, terms=1, writes=0), max_seconds=requests)
+    assert (result.verdict, result.conclusion.open_conditions[0]) == ("inconclusive", "the time limit was reached")
     assert len(asked) <= requests + 100  # a run that has begun is finished

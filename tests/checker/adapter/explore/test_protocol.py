@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from raftproof import check_adapter
 from raftproof.adapter.protocol import AdapterError
 from raftproof.cli.main import main
 from tests.checker.adapter.adapters import Ask, Changed
-from tests.checker.adapter.explore.support import explored
-from tests.support.marks import thorough
+from tests.checker.adapter.explore.support import explored, without_self_check
 
 Result = dict[str, Any]
 
@@ -75,20 +75,29 @@ for line in sys.stdin:
 """
 
 
+def misbehaving(misdeed: str, directory: Path) -> str:
+    program = directory / "adapter.py"
+    program.write_text(PROGRAM.format(misdeed=misdeed))
+    return f"{sys.executable} {program}"
+
+
 @pytest.mark.parametrize(
-    ("misdeed", "timeout", "code", "said"),
+    ("misdeed", "said"),
     [
-        ("os._exit(7)", "60", 2, "ended with exit code 7"),
-        ("print('hello', flush=True); time.sleep(600)", "60", 2, "sent invalid JSON 'hello'"),
-        thorough("time.sleep(600)", "5", 3, "has not responded"),
+        ("os._exit(7)", "ended with exit code 7"),
+        ("print('hello', flush=True); time.sleep(600)", "sent invalid JSON 'hello'"),
     ],
 )
-def test_an_adapter_that_crashes_babbles_or_hangs(
-    misdeed: str, timeout: str, code: int, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def test_an_adapter_that_crashes_or_babbles(
+    misdeed: str, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    program = tmp_path / "adapter.py"
-    program.write_text(PROGRAM.format(misdeed=misdeed))
-    assert main(["judge", "adapter", f"{sys.executable} {program}", "--terms", "1", "--timeout", timeout]) == code
-    headline = " ".join(capsys.readouterr().out.partition("\n\n")[0].split())
-    assert headline.startswith("INCONCLUSIVE")
-    assert said in headline
+    with without_self_check():
+        assert main(["check", "--adapter", misbehaving(misdeed, tmp_path), "--terms", "1"]) == 2
+    assert said in capsys.readouterr().err
+
+
+@pytest.mark.thorough
+def test_an_adapter_that_hangs(tmp_path: Path) -> None:
+    result = check_adapter(misbehaving("time.sleep(600)", tmp_path), timeout=5)
+    assert result.verdict == "inconclusive"
+    assert "has not responded" in result.headline

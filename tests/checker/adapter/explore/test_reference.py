@@ -12,7 +12,7 @@ from raftproof.engine import Counterexample
 from raftproof.model import Network
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from tests.checker.adapter.adapters import mutant
-from tests.checker.adapter.explore.support import explored, judged
+from tests.checker.adapter.explore.support import checked, explored
 from tests.support.detectors import ADAPTER_SEARCH, mutants_detected_by
 from tests.support.marks import thorough_except
 
@@ -87,9 +87,9 @@ class OneServerForgetsItsVote(Raft):
 
 
 def test_symmetry_hides_no_bug_of_one_server() -> None:
-    judgement = judged(ReferenceAdapter(OneServerForgetsItsVote))
-    assert judgement.verdict in ("reject", "deviates")
-    assert judgement.explorations[0].deviations
+    result = checked(ReferenceAdapter(OneServerForgetsItsVote))
+    assert result.verdict in ("violated", "deviates")
+    assert result.explorations[0].deviations
 
 
 class Idle(Raft):
@@ -99,7 +99,7 @@ class Idle(Raft):
 
 def test_a_library_that_does_nothing_is_vacuous() -> None:
     assert explored(ReferenceAdapter(Idle)).ending == "vacuous"
-    assert not judged(ReferenceAdapter(Idle)).is_accepted
+    assert checked(ReferenceAdapter(Idle)).verdict == "vacuous"
 
 
 class WithoutNoOp(Raft):

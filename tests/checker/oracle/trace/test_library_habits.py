@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.adapter import ScriptedCluster, judge_adapter
+from raftproof.adapter import ScriptedCluster, check_adapter
 from raftproof.adapter.reference import ReferenceServer
 from raftproof.kit import Cluster
 from raftproof.oracle.actions import Append
@@ -94,8 +94,8 @@ def test_an_entry_that_nobody_sent_is_still_unsafe(tmp_path):
 @pytest.mark.thorough
 def test_random_runs_and_explorations_accept_separate_writes():
     bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, heartbeats=1, batch=2)
-    for judgement in (sampled(one_by_one(), 30_000), judge_adapter(one_by_one(), explore=bounds, workers=1)):
-        assert judgement.verdict == "accept", str(judgement)
+    for result in (sampled(one_by_one(), 30_000), check_adapter(one_by_one(), bounds)):
+        assert result, str(result)
 
 
 def test_a_follower_need_not_commit_a_snapshot_whose_entries_it_has(tmp_path):
@@ -148,8 +148,8 @@ def test_a_new_leader_may_crash_between_its_first_entries():
 @pytest.mark.parametrize("servers", [1, 2])
 def test_explorations_accept_a_crash_between_the_first_entries_of_a_leader(servers):
     bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)
-    judgement = judge_adapter(wins_with_two_entries(), explore=bounds, workers=1)
-    assert (judgement.findings, judgement.explorations[0].deviations) == ((), ()), str(judgement)
+    result = check_adapter(wins_with_two_entries(), bounds)
+    assert (result.findings, result.explorations[0].deviations) == ((), ()), str(result)
 
 
 @pytest.mark.parametrize("role", ["follower", "candidate"])

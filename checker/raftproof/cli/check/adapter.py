@@ -1,0 +1,110 @@
+"""`raftproof check --adapter`: explore small clusters of another Raft library."""
+
+import gc
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from pathlib import Path
+
+import typer
+
+from raftproof.adapter.capabilities import capabilities_of
+from raftproof.adapter.explore.api import check_adapter
+from raftproof.adapter.explore.bounds import DEFAULT_EXPLORATIONS, OF_OUR_CORE, explorations_for
+from raftproof.adapter.explore.result import AdapterResult
+from raftproof.adapter.explore.search import ExplorationSummary
+from raftproof.adapter.findings.saved import write_schedule
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.adapter.starting import running
+from raftproof.cli.bounds import named_bounds, refuse_options
+from raftproof.cli.check.options import CheckOptions
+from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import progress_on_stderr
+from raftproof.errors import UsageError
+from raftproof.files import write_file
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.raft.bounds import Bounds
+from raftproof.report.findings import explorations as report
+from raftproof.report.web.page import Page, html
+
+NOT_FOR_ADAPTERS = {
+    ("model", "settings", "rules", "mutant"): "which checks the adapter's library instead",
+    ("only",): "which checks all safety properties; for liveness, use raftproof judge adapter",
+    ("cases", "checkpoint", "ray"): "whose search cannot be split",
+    ("graph", "graph_max_states"): "which draws no graph; to browse the states, use raftproof explorer --adapter",
+    OF_OUR_CORE: "because it applies only to raftproof's own Raft",
+}
+"""The parameters of `check` that --adapter refuses, with the end of the error message."""
+
+
+def check_library(
+    context: typer.Context,
+    command: str,
+    bounds: Bounds,
+    options: CheckOptions,
+    explorations: Sequence[str],
+    allow: Sequence[str],
+    list_only: bool,
+) -> int:
+    """Explore the bounds if the command line names any, or else built-in explorations. Return the exit code."""
+    for names, reason in NOT_FOR_ADAPTERS.items():
+        refuse_options(context, names, f"--adapter, {reason}")
+    if options.mode == "variables":
+        raise UsageError("--mode variables cannot be combined with --adapter: omit the mode")
+    if list_only:
+        typer.echo("\n".join(list_explorations(command)))
+        return SUCCESS
+    gc.enable()  # `check` turns the collector off for our own model, but each replay leaves cycles behind
+    named = named_bounds(context)
+
+    def announce(summary: ExplorationSummary) -> None:
+        if not named:
+            print_text(report.exploration_line(summary), options.json)
+
+    with progress_on_stderr("check") as progress:
+        result = check_adapter(
+            command,
+            bounds if named else None,
+            explorations=explorations,
+            network=bounds.network if "network" in named else None,
+            allow=allow,
+            mode=options.mode,
+            symmetry=options.symmetry,
+            progress=progress,
+            on_explored=announce,
+            **asdict(options.limits),
+        )
+    print_text(("" if named else "\n") + report.result_text(result, options.verbose), options.json)
+    write_document("check adapter", report.result_document(result), options.json)
+    if result.findings:
+        print_text(save_counterexamples(result, options.save), options.json)
+    return exit_code(result.conclusion)
+
+
+def list_explorations(command: str) -> Iterator[str]:
+    """Yield the lines of a shell script, with one command for each exploration that the adapter can follow."""
+    with running(command, RESPONSE_TIMEOUT_S) as adapter:
+        try:
+            capabilities = capabilities_of(adapter)
+        except InconclusiveError as error:
+            raise UsageError(f"cannot list the explorations: {error}") from error
+    for exploration in explorations_for(capabilities):
+        remark = " (runs by default)" if exploration.name in DEFAULT_EXPLORATIONS else ""
+        yield f"# {exploration.bounds.in_brief()}{remark}"
+        yield shlex.join(["raftproof", "check", "--adapter", command, "--exploration", exploration.name])
+
+
+def save_counterexamples(result: AdapterResult, directory: Path | None) -> str:
+    """Write the schedule and the page of each counterexample as --save says. Return what the user can do next."""
+    if directory is None:
+        return "To step through it in a browser, and to replay it, add --save DIR."
+    findings = report.counterexamples_of(result)
+    for finding in findings:
+        path = directory / report.file_name(finding)
+        if finding.main.saved and finding.main.narration:
+            write_schedule(finding.main.saved, path)
+            write_file(path.with_suffix(".html"), html(Page(finding.main.narration)))
+    first = directory / report.file_name(findings[0])
+    replay = shlex.join(["raftproof", "judge", "adapter", result.command, "--replay", str(first)])
+    return f"To see it: open {first.with_suffix('.html')}\nTo repeat it: {replay}"
