@@ -72,6 +72,32 @@ class ForwardsReads(KnowsItsLeader):
             self.execute_read(sender, message.entries)
 
 
+class ReadsFromAQuorum(Raft):
+    """A reader needs no leader: it asks a quorum for the lengths of their logs, and waits until it has as much."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.lengths = {}
+
+    def read(self, name):
+        self.lengths[name] = {}
+        for server in self.io.host.first_members:
+            if server != self.name:
+                self.send(server, "AskLength", entries=name)
+
+    def receive(self, sender, message):
+        super().receive(sender, message)
+        if message.type == "AskLength":
+            self.send(sender, "Length", position=len(self.log), entries=message.entries)
+        elif message.type == "Length" and message.entries in self.lengths:
+            self.lengths[message.entries][sender] = message.position
+        for name, lengths in list(self.lengths.items()):
+            covered = sum(length <= self.commit for length in (len(self.log), *lengths.values()))
+            if 2 * covered > len(self.io.host.first_members):
+                del self.lengths[name]
+                self.io.host.answer(name, self.commit)
+
+
 class ReadAdapter(PlainAdapter):
     can = (*PlainAdapter.can, "lease_free_reads")
 

@@ -11,7 +11,8 @@ from raftproof.adapter.findings.story import story_of
 from raftproof.kit import ObservedVote
 from raftproof.oracle.steps import Other
 from raftproof.raft.bounds import Bounds
-from tests.adapters.designs.catalogue import DESIGNS
+from tests.adapters.designs.catalogue import DESIGNS, Design
+from tests.adapters.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
 from tests.adapters.designs.templates import Durable, PlainAdapter
 
 
@@ -40,6 +41,19 @@ def test_a_message_keeps_the_description_of_its_sender():
         cluster.ask("propose", "3", value="a")
         cluster.pass_on("3", "1")
         assert (cluster.values("1"), cluster.violation) == (["a"], None)
+
+
+@pytest.mark.parametrize(("library", "group"), [(ForwardsReads, "12"), (ReadsFromAQuorum, "23")])
+def test_a_read_may_be_confirmed_without_heartbeats(library, group):
+    with scripted(Design(library, ReadAdapter).build()) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123", "a")
+        cluster.ask("timeout", "3")
+        cluster.waiting.clear()
+        cluster.ask("read", "2")
+        cluster.settle(group)
+        assert any(step.answers for step in cluster.steps)
+        assert (cluster.validator.deviations, cluster.violation) == ({}, None)
 
 
 def test_a_changed_message_is_reported_with_the_field_and_both_values():

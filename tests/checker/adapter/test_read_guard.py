@@ -10,7 +10,7 @@ from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.findings.patterns import suspect_guards
 from raftproof.adapter.findings.reproductions import Reproduction, reproduction_of, violation_symptom
-from raftproof.adapter.protocol import StoppedError
+from raftproof.adapter.protocol import ClusterOptions, StoppedError
 from raftproof.adapter.reference import LeaseFreeServer, ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import Schedule, replay
 from raftproof.adapter.suite.escalation import cut_off_reader
@@ -157,6 +157,32 @@ def test_the_early_read_of_a_new_leader_has_its_own_cause(quorum_rule: type[Raft
     cluster.waiting.clear()
     read_among(cluster, group)
     assert reproduce_violation(cluster).guards == {"read-before-an-own-commit"}
+
+
+@pytest.mark.parametrize(("server", "causes"), [(LeaseFreeServer, {UNCONFIRMED_READ}), (ReferenceServer, set())])
+def test_a_stale_read_keeps_its_cause_if_the_answer_waits_for_the_next_leader(server: type, causes: set[str]) -> None:
+    adapter = Cluster("reads", partial(server, MUTANTS["read-without-confirming"].variant))
+    cluster = ScriptedCluster(adapter, options=ClusterOptions(batch=1))
+    cluster.elect("1", "12")
+    cluster.take_over("2", "23")
+    cluster.replicate("2", "23", "a")
+    read_among(cluster, "1")
+    cluster.replicate("2", "12")
+    assert reproduce_violation(cluster).guards == causes
+
+
+class AnswersBeforeApplying(LeaseFreeServer):
+    def receive(self, sender: str, message: core.Message) -> None:
+        is_index = isinstance(message, core.ReadIndexResponse)
+        super().receive(sender, replace(message, read_index=0) if is_index else message)
+
+
+def test_a_follower_that_does_not_wait_is_not_excused_by_a_wrong_quorum() -> None:
+    cluster = led_by_1(TwoConfirm, "12345", server=AnswersBeforeApplying)
+    cluster.replicate("1", "123", "b")
+    read_among(cluster, "51")
+    assert is_accused(cluster)
+    assert not reproduce_violation(cluster).guards
 
 
 class FailsToCompact(LeaseFreeServer):

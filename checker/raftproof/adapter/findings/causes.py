@@ -8,7 +8,13 @@ facts, and stops at the first deviations that explain them. A deviation that it 
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
-from raftproof.adapter.findings.mistakes import find_apply_mistake, find_early_read, find_serving_step, find_stale_read
+from raftproof.adapter.findings.mistakes import (
+    blame_replaced_leader,
+    find_apply_mistake,
+    find_early_read,
+    find_serving_step,
+    find_stale_read,
+)
 from raftproof.adapter.findings.story import StoryStep
 from raftproof.findings.causes import DeviatingStep, ProofLayer, layer_of
 from raftproof.judgement import Deviation
@@ -61,9 +67,12 @@ def unsafe_in(steps: Iterable[StoryStep | None], is_relevant: GuardFilter) -> Ca
     ]
 
 
-def causes_of(rule: str, story: Sequence[StoryStep]) -> tuple[DeviatingStep, ...]:
-    """Return the causes of the violation in the last step of a story, in the order of their steps."""
-    search = CauseSearch(story)
+def causes_of(rule: str, story: Sequence[StoryStep], can: Collection[str] = ()) -> tuple[DeviatingStep, ...]:
+    """Return the causes of the violation in the last step of a story, in the order of their steps.
+
+    `can` has the capabilities of the adapter.
+    """
+    search = CauseSearch(story, "lease_free_reads" in can)
     explain = EXPLANATIONS.get(rule, CauseSearch.of_one_step)
     causes: list[DeviatingStep] = []
     for cause in sorted(next(filter(None, explain(search)), []), key=lambda cause: cause.step):
@@ -83,7 +92,8 @@ def led_term(step: StoryStep) -> int | None:
 class CauseSearch:
     """Searches a story. Each method whose name begins with `of_` yields possible causes, the most direct ones first."""
 
-    def __init__(self, story: Sequence[StoryStep]) -> None:
+    def __init__(self, story: Sequence[StoryStep], must_confirm_reads: bool) -> None:
+        self._must_confirm_reads = must_confirm_reads
         self._steps = [step for step in story if step.reported]
         self._last = self._steps[-1]
         self._sent_in = {message.id: step for step in self._steps for message in step.sends}
@@ -164,6 +174,8 @@ class CauseSearch:
             # A confirmation only rules out a later leader. It would not have helped a leader that is the latest.
             if serving is None or serving.after.term < missed.after.term:
                 yield unsafe_in([self._last], named([UNCONFIRMED_READ]))
+                if serving and self._must_confirm_reads:
+                    yield blame_replaced_leader(serving, read, self._last)
             elif serving.after.term > missed.after.term and not self._missing(serving, [read.needed]):
                 yield find_early_read(serving, read, self._last)
         commit = self._first_commits.get(1 + min((each.applied for each in self._last.reported.answers), default=-1))

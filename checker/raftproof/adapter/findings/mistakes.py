@@ -11,6 +11,7 @@ from raftproof.adapter.findings.story import StoryStep
 from raftproof.findings.causes import DeviatingStep
 from raftproof.judgement import Deviation, Violation
 from raftproof.oracle.steps import InstallSnapshot, LogChange, Other, ReadAnswer
+from raftproof.oracle.trace.guards import UNCONFIRMED_READ
 
 UNGUARDED = "Unguarded"
 """The rule of these causes, in place of an action of the specification."""
@@ -92,6 +93,15 @@ def find_serving_step(story: Sequence[StoryStep], read: StaleRead) -> StoryStep 
         if type(message := step.executed.message) is Other and message.id in sent_by_leader:
             return sent_by_leader[message.id]
     return None
+
+
+def blame_replaced_leader(serving: StoryStep, read: StaleRead, last: StoryStep) -> list[DeviatingStep]:
+    """Return the missing confirmation that the guard overlooks if the reader has since talked to the new leader."""
+    reason = (
+        f"answers read {read.answer.read}, for which no quorum can have confirmed the leader of term "
+        f"{serving.after.term}, because a later leader had committed an entry before the read began"
+    )
+    return blame(last, UNCONFIRMED_READ, reason)
 
 
 def find_early_read(serving: StoryStep, read: StaleRead, last: StoryStep) -> list[DeviatingStep]:

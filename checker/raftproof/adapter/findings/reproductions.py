@@ -246,7 +246,8 @@ def reproduction_of(
         assert cluster.violation is not None
         violation = cluster.violation
     standstill = run.standstill
-    causes = causes_of(symptom.rule, story) if symptom.kind == "safety" else suspects_in(story, symptom, standstill)
+    is_safety = symptom.kind == "safety"
+    causes = causes_of(symptom.rule, story, cluster.can) if is_safety else suspects_in(story, symptom, standstill)
     marks = marks_in(story, symptom, causes)
     turning_point = None
     if turning_request:  # after idle ticks, the next step shows their effect
