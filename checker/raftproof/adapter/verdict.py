@@ -360,7 +360,7 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
         for (members, spares), reason in sorted(result.refused_sizes.items()):
-            yield SkippedPart(f"random tapes with {ClusterSetup().resized(members, spares)}", reason)
+            yield SkippedPart(f"runs with {ClusterSetup().resized(members, spares)}", reason)
         if result.left_out or result.error:
             yield SkippedPart(f"{'the rest of ' if result.runs else ''}{result.part}", result.left_out or result.error)
     if any(isinstance(result.part, TapePart) for result in suite.results) and (missing := never_happened(suite)):

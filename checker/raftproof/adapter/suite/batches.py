@@ -14,6 +14,7 @@ from raftproof.adapter.findings.reproductions import shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
 from raftproof.adapter.recovery import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
+from raftproof.adapter.schedules.scenarios import Scenario
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.escalation import recover_after_deviations, search_after_unsafe_deviations
@@ -114,7 +115,14 @@ class BatchRunner:
         for probe in takewhile(lambda _: runs.may_go_on(math.inf), part.probes):
             options = probe.adjust(draw_options(ClusterOptions(), can, declared, rng), can, rng)
             setup = part.setup.resized(probe.members, probe.spares)
-            cluster = AdapterCluster(self._adapter, setup._replace(seed=rng.below(2**31), options=options))
+            try:
+                cluster = AdapterCluster(self._adapter, setup._replace(seed=rng.below(2**31), options=options))
+            except UnsupportedSetupError as error:
+                if not isinstance(probe, Scenario):
+                    raise
+                # Scenarios have unusual sizes, and a refused size must not cost the library the other scenarios.
+                self.result.refused_sizes[probe.members, probe.spares] = error.reason
+                continue
             standstill = None
             with suppress(*END_OF_RUN):
                 probe.run(cluster)

@@ -12,6 +12,7 @@ from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
 from raftproof.adapter.schedules.probes import Probe, probes_for
+from raftproof.adapter.schedules.scenarios import SCENARIOS, Scenario
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.trials import DeclaredFeature
 from raftproof.adapter.tapes.generator import TapeGenerator
@@ -58,7 +59,7 @@ class ScriptPart(NamedTuple):
 class ProbePart(NamedTuple):
     """Some of the probes. Each draws its modes and library options from `capabilities`."""
 
-    probes: tuple[Probe, ...]
+    probes: tuple[Probe | Scenario, ...]
     setup: ClusterSetup
     capabilities: Capabilities
 
@@ -115,7 +116,13 @@ def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
 def probe_parts(
     capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float
 ) -> Iterator[ProbePart]:
-    """Yield the probes in batches: a random sample for a small effort, and each several times for a large one."""
+    """Yield the probes in batches: a random sample for a small effort, and each several times for a large one.
+
+    The scenarios are few, and each is the only quick way to its bugs, so all of them run first, with any effort.
+    """
+    possible = (scenario for scenario in SCENARIOS if capabilities.can.issuperset(scenario.needs))
+    if scenarios := tuple(scenario for scenario in possible if servers in (None, scenario.members)):
+        yield ProbePart(scenarios, setup, capabilities)
     probes = [probe for probe in probes_for(capabilities.can) if servers in (None, probe.members)]
     Random(setup.seed).shuffle(probes)
     share = max(effort, min(1, effort / EFFORT_FOR_ALL_PROBES))
