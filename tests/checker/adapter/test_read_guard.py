@@ -136,6 +136,22 @@ def test_a_refusal_from_a_later_term_does_not_count() -> None:
     assert is_accused(cluster)
 
 
+class EchoesOldTerms(LeaseFreeServer):
+    def receive(self, sender: str, message: core.Message) -> None:
+        if isinstance(message, core.AppendEntries) and message.term < self.state()["term"]:
+            self.host.send(sender, core.AppendEntriesResponse(message.term, True, 0, read_round=message.read_round))
+        else:
+            super().receive(sender, message)
+
+
+def test_a_server_that_follows_a_later_leader_does_not_count() -> None:
+    cluster = led_by_1(Raft, server=EchoesOldTerms)
+    cluster.take_over("2", "23")
+    cluster.replicate("2", "23")
+    read_among(cluster, "13")
+    assert is_accused(cluster)
+
+
 @pytest.mark.parametrize("reader", "12")
 @pytest.mark.parametrize("rules", [TwoConfirm, AnyResponseConfirms, RefusalsConfirm])
 def test_the_search_reaches_a_stale_read_with_this_cause(rules: type[Raft], reader: str) -> None:

@@ -20,7 +20,7 @@ MessageIds = tuple[str | int | None, ...]
 RESPONSES = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
 
 
-class Moment(NamedTuple):
+class CausalMoment(NamedTuple):
     """The state of a server when it gets an input or ends a step. It may use any configuration from `settled` on."""
 
     server: str
@@ -39,25 +39,27 @@ class ReadConfirmations:
     def __init__(self, header: msg.TraceHeader) -> None:
         self._when_appended = header.configuration_from == "appended"
         self._latest: dict[str, tuple[SpecServer, int]] = {}
-        self._moments: list[Moment] = []
+        self._moments: list[CausalMoment] = []
         self._open_reads: dict[tuple[str, str], int] = {}
         """For each server and read name, the position in `_moments` at which the read began."""
 
     def note_read(self, server: str, read: str) -> None:
         self._open_reads.setdefault((server, read), len(self._moments))
-        self._moments.append(Moment(server, *self._latest[server]))
+        self._moments.append(CausalMoment(server, *self._latest[server]))
 
     def note_delivery(self, message: msg.Message) -> None:
         if self._open_reads:
             state, settled = self._latest[message.to]
             is_deposing = type(message) in RESPONSES and message.term > state.current_term
-            self._moments.append(Moment(message.to, state, settled, received=() if is_deposing else (message.id,)))
+            self._moments.append(
+                CausalMoment(message.to, state, settled, received=() if is_deposing else (message.id,))
+            )
 
     def note_step(self, step: msg.TraceStep, after: SpecServer) -> None:
         settled = after.commit_index if self._when_appended else after.applied
         self._latest[step.server] = after, settled
         if self._open_reads:
-            self._moments.append(Moment(step.server, after, settled, sent=tuple(sent.id for sent in step.sends)))
+            self._moments.append(CausalMoment(step.server, after, settled, sent=tuple(sent.id for sent in step.sends)))
 
     def check_answer(self, server: str, answer: msg.ReadAnswer) -> StepViolation | None:
         """Return the false guard if the step that was noted last answers a read which no quorum has confirmed."""
@@ -79,13 +81,13 @@ class ReadConfirmations:
         return StepViolation(guard.action, reason, guard.guard)
 
 
-def find_round_trips(reader: str, moments: Sequence[Moment]) -> list[Moment]:
+def find_round_trips(reader: str, moments: Sequence[CausalMoment]) -> list[CausalMoment]:
     """Return the moments that happened after the reader's first moment and before its last one, the latest first."""
     after_read = list(follow_messages(reader, moments, is_forward=True))
     return list(follow_messages(reader, reversed(after_read), is_forward=False))
 
 
-def follow_messages(origin: str, moments: Iterable[Moment], is_forward: bool) -> Iterator[Moment]:
+def follow_messages(origin: str, moments: Iterable[CausalMoment], is_forward: bool) -> Iterator[CausalMoment]:
     """Yield the moments that chains of messages reach from the server `origin`, forward or backward in time."""
     servers = {origin}
     messages: set[str | int | None] = set()
@@ -97,7 +99,7 @@ def follow_messages(origin: str, moments: Iterable[Moment], is_forward: bool) ->
             yield moment
 
 
-def find_confirming(witnesses: Sequence[Moment], applied: int) -> frozenset[str]:
+def find_confirming(witnesses: Sequence[CausalMoment], applied: int) -> frozenset[str]:
     """Return the witnesses that cannot have helped a later leader to commit an entry which the answer lacks.
 
     Such a witness was in no later term than the leader, or had no entry beyond the answer. The second condition allows
@@ -111,6 +113,6 @@ def find_confirming(witnesses: Sequence[Moment], applied: int) -> frozenset[str]
     )
 
 
-def possible_configurations(moments: Iterable[Moment]) -> Iterator[msg.TraceConfiguration]:
+def possible_configurations(moments: Iterable[CausalMoment]) -> Iterator[msg.TraceConfiguration]:
     for moment in moments:
         yield from configurations_from(moment.state, moment.settled)
