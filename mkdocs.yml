@@ -71,6 +71,7 @@ nav:
       - Run a plan on etcd: guides/run-a-plan.md
       - Prove a quorum rule: guides/quorums.md
       - Find the bugs of another Raft: guides/adapter.md
+      - Fail only for new bugs: guides/baseline.md
       - Find the races of a Go Raft: guides/threads.md
       - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md

@@ -2,7 +2,7 @@
 
 import math
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -19,12 +19,11 @@ from benchmarks.yardstick.results import Budget, FindingKind, MutantFinding, Out
 from benchmarks.yardstick.schemata import Mutant, Schemata
 
 from raftproof.adapter import judge_adapter
-from raftproof.adapter.findings.baseline import extend_baseline
 from raftproof.adapter.findings.reproductions import deviation_symptoms, violation_symptom
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.replay import END_OF_RUN, Schedule, replay
 from raftproof.adapter.suite.rounds import METHODS
-from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, DeviationKind, Symptom
 from raftproof.oracle.errors import NoResponseError
 
 JUDGED_METHODS = [method for method in METHODS if method != "self-check"]
@@ -166,7 +165,7 @@ class Trials:
         mutants = [outcome.mutant for outcome in group]
         with open_marks(self._schemata) as marks, TemporaryDirectory() as folder:
             baseline = Path(folder) / "baseline.toml"  # shrinking the library's own deviations would waste the budget
-            extend_baseline(baseline, self._recording.deviations)
+            write_accepted_deviations(baseline, self._recording.deviations)
             with closing(BoundedAdapter([*marks.command_prefix, *self._schemata.command(mutants)])) as adapter:
                 try:
                     judgement = judge_adapter(
@@ -212,3 +211,8 @@ class Trials:
 
     def _is_familiar(self, symptom: Symptom) -> bool:
         return symptom.deviation in self._recording.deviations or symptom.rule in self._recording.violated_rules
+
+
+def write_accepted_deviations(baseline: Path, kinds: Iterable[DeviationKind]) -> None:
+    tables = ("".join(f'{name} = "{value}"\n' for name, value in kind._asdict().items()) for kind in kinds)
+    baseline.write_text("".join(f"[[accept]]\n{table}" for table in tables), encoding="utf-8")

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
         judge_adapter,
         replay_schedule,
         scripted,
+        write_baseline,
     )
     from raftproof.engine import (
         Counterexample,
@@ -179,6 +180,7 @@ __all__ = [
     "smallest_deployment",
     "sometimes",
     "state_graph",
+    "write_baseline",
 ]
 
 _PACKAGES = (

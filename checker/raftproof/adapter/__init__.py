@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 from raftproof.imports import lazy_exports
 
 if TYPE_CHECKING:
-    from raftproof.adapter.api import judge_adapter, replay_schedule
+    from raftproof.adapter.api import judge_adapter, replay_schedule, write_baseline
     from raftproof.adapter.explore.api import check_adapter
     from raftproof.adapter.explore.result import AdapterResult
     from raftproof.adapter.schedules.scripted import ScriptedCluster, scripted
@@ -36,6 +36,7 @@ __all__ = [
     "judge_adapter",
     "replay_schedule",
     "scripted",
+    "write_baseline",
 ]
 
 # `python -m raftproof.adapter.reference` does not need the judge.

@@ -1,8 +1,8 @@
-"""The public entry points of the adapter judge: `judge_adapter` and `replay_schedule`."""
+"""The public entry points of the adapter judge: `judge_adapter`, `replay_schedule` and `write_baseline`."""
 
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -13,17 +13,24 @@ from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.coverage.gaps import CodeCoverage
 from raftproof.adapter.coverage.measurement import measure_coverage
 from raftproof.adapter.coverage.recording import CoverageRecording
-from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
+from raftproof.adapter.findings.baseline import (
+    AcceptedDeviation,
+    Baseline,
+    append_to_baseline,
+    entries_for,
+    read_baseline,
+)
+from raftproof.adapter.findings.earlier import read_earlier_findings
+from raftproof.adapter.findings.known import CheckedEntry, check_entries, new_entries, new_faults_in, patterns_of
 from raftproof.adapter.findings.reproductions import (
     deviation_symptoms,
     find_turning_point,
     reproduction_of,
-    violation_symptom,
 )
 from raftproof.adapter.findings.saved import SavedSchedule, read_schedule
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.protocol import Adapter, ClusterSetup
-from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.adapter.replay import FinishedRun, impossible_events, replay
 from raftproof.adapter.starting import AdapterOrCommand, is_command, require_importable, running
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
 from raftproof.adapter.tapes.corpus import SavedCorpus
@@ -54,6 +61,7 @@ def judge_adapter(
     baseline: str | Path | None = None,
     allow: Collection[str] = (),
     coverage: Collection[str] = (),
+    earlier: str | Path | None = None,
     corpus: SavedCorpus | None = None,
     checkpoint: Callable[[SavedCorpus], None] | None = None,
     fail_fast: bool = False,
@@ -80,11 +88,12 @@ def judge_adapter(
             injects random faults while the library's own timers run. By default, all methods run.
         network: The kind of network, which determines the possible message faults. Defaults to the network that the
             adapter declares.
-        baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
+        baseline: A file that lists known findings, which do not affect the verdict; see `write_baseline`.
         allow: The deviations from the specification to accept, by name, such as "campaign-as-learner".
             docs/reference/guards.md lists the names, and explains how to accept a whole group.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
+        earlier: A folder that `raftproof judge adapter --save` has written. Its findings are replayed first.
         corpus: The `corpus` of an earlier judgement. The random runs then continue from the rare states that it has
             reached, and differ from that judgement's runs even with the same seed.
         checkpoint: Called with the corpus so far after each round of random runs. If you save it, a long run that is
@@ -101,7 +110,7 @@ def judge_adapter(
 
     Raises:
         AdapterError: The adapter cannot begin its first run.
-        FormatError: The baseline is invalid.
+        FormatError: The baseline or an earlier finding is invalid.
         UsageError: An argument is invalid, or the adapter's program cannot be started.
 
     Examples:
@@ -120,8 +129,9 @@ def judge_adapter(
     setup = ClusterSetup(seed=seed, network=network_named(network))
     methods = tuple(method for method in METHODS if method in only or not only)
     deadline = None if max_seconds is None else time.time() + max_seconds
-    plan = SuitePlan(setup, servers, effort, methods, accepted(baseline, allow), fail_fast, deadline)
+    plan = SuitePlan(setup, servers, effort, methods, baseline_with(baseline, allow), fail_fast, deadline)
     plan = replace(plan, corpus=corpus) if corpus else plan
+    plan = replace(plan, earlier=read_earlier_findings(Path(earlier))) if earlier else plan
     if not is_command(command) and workers is None and ray is None:
         workers = 1  # a debugger, a coverage tool or a mock would not see the servers in other processes
     with recording_coverage(coverage, is_command(command) and ray is None) as recording:
@@ -164,8 +174,9 @@ def require_valid_servers(servers: int | None) -> None:
         raise UsageError(f"invalid servers {servers}: expected 1 to {MAX_SERVERS}")
 
 
-def accepted(baseline: str | Path | None, allow: Collection[str]) -> tuple[BaselineEntry, ...]:
-    return (*(read_baseline(Path(baseline)) if baseline else ()), *entries_for(allow))
+def baseline_with(file: str | Path | None, allow: Collection[str]) -> Baseline:
+    baseline = read_baseline(Path(file)) if file else Baseline()
+    return Baseline(baseline.known, (*baseline.accept, *entries_for(allow)))
 
 
 def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:
@@ -193,7 +204,7 @@ def replay_schedule(
             pass a server class, which runs in this process; see `judge_adapter`.
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
-        baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
+        baseline: A file that lists known findings, which do not affect the verdict; see `write_baseline`.
         allow: The deviations from the specification to accept, such as "campaign-as-learner", in addition to those in
             `baseline`. docs/reference/guards.md lists the names.
         timeout: How long to wait for each response from the adapter, in seconds.
@@ -216,15 +227,16 @@ def replay_schedule(
         ('reject', None)
     """
     started = time.monotonic()
-    entries = accepted(baseline, allow)
+    reviewed = baseline_with(baseline, allow)
     saved = schedule if isinstance(schedule, SavedSchedule) else read_schedule(Path(schedule))
     with running(command, timeout) as adapter:
         try:
+            entries = [checked for checked, _ in check_entries(adapter, reviewed.known)]
             run = replay(adapter, saved.schedule)
         except InconclusiveError as error:
             return without_response(adapter, str(error))
-        judgement = judgement_of_replay(run, entries)
-    impossible = len({event.number for event in saved.events} - {event.number for event in run.cluster.events})
+        judgement = judgement_of_replay(run, reviewed.accept, entries)
+    impossible = 0 if run.cluster.violation else impossible_events(saved.schedule, run)
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
         judgement = replace(judgement, open_conditions=(reason,))
@@ -233,16 +245,56 @@ def replay_schedule(
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
 
 
-def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -> AdapterJudgement:
+@checks_arguments
+def write_baseline(
+    command: AdapterOrCommand, judgement: AdapterJudgement, file: str | Path, *, timeout: float = RESPONSE_TIMEOUT_S
+) -> int:
+    """Add the findings of a judgement to a baseline, so that later runs fail only for new ones.
+
+    Each entry gets a shrunk schedule, so this function runs the adapter again. A fault of the adapter, such as a
+    missing response, gets no entry, and neither does a finding whose schedule does not fail again.
+
+    Args:
+        command: The adapter that was judged; see `judge_adapter`.
+        judgement: The result of `judge_adapter` or `replay_schedule`.
+        file: The baseline, which need not exist. Its entries and comments stay as they are.
+        timeout: How long to wait for each response from the adapter, in seconds.
+
+    Returns:
+        The number of new entries. Review each of them, and give its reason (see docs/guides/baseline.md).
+
+    Raises:
+        AdapterError: The adapter cannot begin a run.
+        FormatError: The file exists, but is not a valid baseline.
+        UsageError: The file cannot be written, or the adapter's program cannot be started.
+
+    Examples:
+        >>> import sys, tempfile
+        >>> buggy = [sys.executable, "-m", "raftproof.adapter.reference", "--mutant", "half-rounded-up"]
+        >>> judgement = judge_adapter(buggy, only=["scripts"], servers=4, fail_fast=True, workers=1)
+        >>> with tempfile.TemporaryDirectory() as folder:
+        ...     added = write_baseline(buggy, judgement, f"{folder}/baseline.toml")
+        ...     replay_schedule(buggy, judgement.findings[0].main.saved, baseline=f"{folder}/baseline.toml").verdict
+        'accept'
+    """
+    old = baseline_with(file if Path(file).is_file() else None, allow=())
+    added = []
+    if judgement.reproductions:
+        with running(command, timeout) as adapter:
+            added = new_entries(adapter, judgement.reproductions, Baseline(old.known, old.accept + judgement.accepted))
+    append_to_baseline(Path(file), added)
+    return len(added)
+
+
+def judgement_of_replay(
+    run: FinishedRun, accepted: tuple[AcceptedDeviation, ...], entries: Sequence[CheckedEntry] = ()
+) -> AdapterJudgement:
     cluster = run.cluster
-    deviations = [symptom for symptom, _ in deviation_symptoms(cluster)]
-    counts = Counter(symptom.deviation for symptom in deviations if symptom.deviation)
-    symptoms = [
-        each for each in dict.fromkeys(deviations) if each.deviation and not is_accepted(each.deviation, baseline)
-    ]
-    reproductions = [reproduction_of(run, symptom, REPLAY) for symptom in symptoms]
-    if ending := violation_symptom(run):
-        reproductions.append(reproduction_of(run, ending, REPLAY, find_turning_point(run)))
+    counts = Counter(symptom.deviation for symptom, _ in deviation_symptoms(cluster) if symptom.deviation)
+    reproductions = []
+    for fault in new_faults_in(run, accepted, patterns_of(entries)):
+        turning_point = None if fault.symptom.deviation else find_turning_point(fault.run)
+        reproductions.append(reproduction_of(fault.run, fault.symptom, REPLAY, turning_point))
     findings = merge_findings(reproductions)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(
@@ -253,12 +305,14 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         assumptions=cluster.validator.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         open_conditions=(*errors, *lacking_requests(cluster.unsupported)),
-        deviations=deviations_of(cluster.deviations, counts, baseline),
+        deviations=deviations_of(cluster.deviations, counts, {found.symptom.rule for found in reproductions}),
         findings=tuple(findings),
         queue_steps=cluster.validator.queue_steps,
         deviation_counts=dict(counts),
         duty_counts=cluster.duties.counts,
-        baseline=baseline,
+        accepted=accepted,
+        entries=tuple(entries),
+        reproductions=tuple(reproductions),
         adapter_errors=errors,
         gaps=("the test was limited to one schedule",),
     )

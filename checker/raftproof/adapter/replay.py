@@ -58,6 +58,19 @@ def replay(
     return FinishedRun(cluster, standstill)
 
 
+def impossible_events(schedule: Schedule, run: FinishedRun) -> int:
+    """Return how many events of a schedule its replay has left out."""
+    return len({event.number for event in schedule.events} - {event.number for event in run.cluster.events})
+
+
+def obstacle_to_replay(schedule: Schedule, run: FinishedRun) -> str:
+    """Return why a replay says nothing about the library, such as an unsupported request, or else ""."""
+    cluster = run.cluster
+    lacking: list[str] = [event.do for event in schedule.events if not cluster.supports(event.do)]
+    lacking += ["learners" for event in schedule.events if event.to == "learner" and "learners" not in cluster.can]
+    return f"the adapter does not support {lacking[0]}" if lacking else cluster.abandoned_because
+
+
 def replayed_events(cluster: AdapterCluster, events: Iterable[ClusterEvent]) -> Iterator[None]:
     """Execute each of `events` that is possible, and yield after each executed event.
 

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import NamedTuple
 
 from raftproof.adapter import recovery
@@ -11,12 +12,14 @@ from raftproof.adapter.coverage.gaps import CodeCoverage
 from raftproof.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.duties.monitor import DutyCounts
-from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
+from raftproof.adapter.findings.baseline import AcceptedDeviation
+from raftproof.adapter.findings.known import CheckedEntry
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
 from raftproof.adapter.suite.parts import ProbePart, ScriptPart, SuitePart, TapePart
+from raftproof.adapter.suite.replays import EarlierFinding
 from raftproof.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, Method
 from raftproof.adapter.tapes.corpus import SavedCorpus
@@ -29,6 +32,9 @@ from raftproof.wording import counted, listed
 
 ENOUGH_STEPS = 30_000
 """Random runs with at least three servers show every activity many times within this number of steps."""
+
+NOTABLE_SHARE = 0.1
+"""If known findings end a larger share of the runs, then the first line says so, because they may hide other bugs."""
 
 METHOD_NOUNS = {"self-check": "the self-check", "random": "random schedules", "ticks": "schedules with ticks"}
 
@@ -59,8 +65,8 @@ class KitSearch(NamedTuple):
     """Counts for the tapes (random schedules) that the adapter ran by itself, checked only by its own monitors.
 
     `suspicions` counts the tapes in which the monitors noticed more than a slow recovery. Of those, the oracle
-    `confirmed` some as violations and `dismissed` others. It did not judge the rest, because they resembled a judged
-    tape or were not reproducible, or because the library was already rejected.
+    `confirmed` some as violations and `dismissed` others. The `unjudged` tapes resembled a confirmed one, or
+    came after the library was rejected.
     """
 
     tapes: int = 0
@@ -68,6 +74,7 @@ class KitSearch(NamedTuple):
     suspicions: int = 0
     confirmed: int = 0
     dismissed: int = 0
+    unjudged: int = 0
 
 
 @dataclass(frozen=True)
@@ -97,7 +104,10 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         duty_counts: How often each duty fell due. Each key consists of the duty's name, whether the duty was promised
             for the run, and whether it was met.
         idle_duties: The promised duties that never fell due, and so were not tested.
-        baseline: The entries of your baseline file, which lists the deviations that you accept.
+        accepted: The deviations that you accept under any circumstances, with `allow` or in the baseline.
+        entries: The known findings of your baseline, each with its status. They are not among the `findings`.
+        earlier: The results of replaying the findings of earlier runs.
+        reproductions: All schedules that the judge has kept for the `findings`, including those that a report omits.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
     """
 
@@ -115,7 +125,10 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
     duty_counts: DutyCounts = field(default_factory=Counter)
     idle_duties: tuple[str, ...] = ()
-    baseline: tuple[BaselineEntry, ...] = ()
+    accepted: tuple[AcceptedDeviation, ...] = ()
+    entries: tuple[CheckedEntry, ...] = ()
+    earlier: tuple[EarlierFinding, ...] = field(default=(), repr=False)
+    reproductions: tuple[Reproduction, ...] = field(default=(), repr=False)
     adapter_errors: tuple[str, ...] = ()
 
     @property
@@ -124,6 +137,19 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         met = {name for name, _, is_met in self.duty_counts if is_met}
         neglected = {name for name, _, is_met in self.duty_counts if not is_met}
         return tuple(name for name in DUTIES if name in met - neglected)
+
+    @property
+    def obsolete_files(self) -> list[Path]:
+        """The files of earlier findings whose schedules have passed, or are among the `findings` again."""
+        reported = [found for finding in self.findings for found in finding.reproductions]
+        schedules = {(found.saved.rule, found.saved.schedule) for found in reported}
+        return [old.path for old in self.earlier if old.has_passed or (old.saved.rule, old.saved.schedule) in schedules]
+
+    @property
+    def baseline_summary(self) -> str:
+        statuses = Counter(checked.status for checked in self.entries)
+        others = [f"{statuses[status]} {status}" for status in ("fixed", "outdated") if statuses[status]]
+        return ", ".join([f"{statuses['known']} known", *others]) if self.entries else ""
 
     def _stories(self) -> str:
         report = report_module("findings.adapters").adapter_report(self)
@@ -151,7 +177,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         assumptions=suite.capabilities.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         seconds=seconds,
-        deviations=deviations_of(examples, counts, plan.baseline),
+        deviations=deviations_of(examples, counts, {rule for result in results for rule in result.new_deviations}),
         command=command,
         capabilities=suite.capabilities,
         findings=findings,
@@ -169,7 +195,10 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         deviation_counts=dict(counts),
         duty_counts=duty_counts,
         idle_duties=idle_duties(suite, duty_counts),
-        baseline=plan.baseline,
+        accepted=plan.baseline.accept,
+        entries=tuple(counted_entries(suite)),
+        earlier=tuple(suite.earlier),
+        reproductions=(*suite.triage.shrunk, *suite.triage.waiting),
         # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )
@@ -181,6 +210,13 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     )
 
 
+def counted_entries(suite: AdapterSuite) -> Iterator[CheckedEntry]:
+    for checked in suite.entries:
+        yield checked._replace(
+            matches=sum(result.matches[checked.pattern] for result in suite.results if checked.pattern)
+        )
+
+
 def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     """Yield the gaps for the report's first line: what was skipped or never sent."""
     plan, can = suite.plan, suite.capabilities.can
@@ -190,8 +226,9 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
         return
     if abandoned := abandoned_runs(suite):
         yield f"{counted(abandoned, 'run')} could not be checked to the end"
-    if unjudged := sum(result.suspicions["like dismissed"] for result in suite.results):
-        yield f"{counted(unjudged, 'suspicious tape')} resembled false alarms, and went unjudged"
+    shortened = sum(result.shortened_runs for result in suite.results)
+    if shortened > NOTABLE_SHARE * sum(result.runs for result in suite.results):
+        yield f"known findings ended {counted(shortened, 'run')} early"
     if "applied" not in can:
         yield "the state machine was not checked"
     yield from coverage_gaps(suite, judgement)
@@ -212,6 +249,10 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
 
 def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     """Yield the gaps that nearly every run has. The body of a report repeats them."""
+    if unjudged := judgement.played.unjudged:
+        yield f"{counted(unjudged, 'suspicious tape')} resembled confirmed ones, and went unjudged"
+    if changed := [old for old in suite.earlier if not (old.fails or old.has_passed)]:
+        yield f"{counted(len(changed), 'saved finding')} could not be replayed exactly"
     if judgement.unseen_inputs:
         yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if judgement.idle_duties:
@@ -221,17 +262,13 @@ def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
 
 
 def deviations_of(
-    examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], baseline: Sequence[BaselineEntry]
+    examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], new: Collection[str]
 ) -> tuple[Deviation, ...]:
-    """Return one example deviation for each guard.
-
-    The example is marked as allowed if the baseline accepts every kind of deviation that occurred for that guard.
-    """
+    """Return one example for each guard or duty. It is marked as allowed unless its name is among the `new` ones."""
     deviations = []
     for guard, example in sorted(examples.items()):
         kinds = [kind for kind in counts if kind.guard == guard]
-        is_allowed = all(is_accepted(kind, baseline) for kind in kinds)
-        deviations.append(replace(example, count=sum(counts[kind] for kind in kinds), is_allowed=is_allowed))
+        deviations.append(replace(example, count=sum(counts[kind] for kind in kinds), is_allowed=guard not in new))
     return tuple(deviations)
 
 
@@ -254,6 +291,7 @@ def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
         suspicions=suspicions["raised"] - suspicions["only slow"],
         confirmed=suspicions["confirmed"],
         dismissed=suspicions["dismissed"],
+        unjudged=suspicions["unjudged"],
     )
 
 
@@ -277,6 +315,7 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     if suite.early_end:
         yield suite.early_end
     yield from errors
+    yield from unreplayable_findings(suite)
     yield from doubts_about_play(suite, judgement.played)
     # After one failure, most other questions cannot be asked.
     for each in [each for each in judgement.questions if each.answer == "no"] or judgement.questions:
@@ -297,11 +336,17 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     is_tested = any(result.runs and not result.left_out for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next(
-            (f"{result.part}: {result.left_out}" for result in suite.results),
+            (f"{result.part}: {result.left_out}" for result in suite.results if result.left_out),
             "the adapter cannot run any part of the suite",
         )
     elif not suite.early_end:
         yield from unrun_methods(suite)
+
+
+def unreplayable_findings(suite: AdapterSuite) -> Iterator[str]:
+    for old in suite.earlier:
+        if old.obstacle:
+            yield f"the saved finding {old.path} cannot be replayed: {old.obstacle}; delete it if it no longer applies"
 
 
 def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:

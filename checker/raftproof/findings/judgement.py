@@ -59,7 +59,10 @@ class SuiteJudgement(Judgement, Generic[R]):
     def summary(self) -> str:
         """The reason for the verdict."""
         kinds = Counter(finding.kind for finding in self.findings)
-        found = listed([counted(kinds[kind], noun) for kind, noun in FINDING_NOUNS.items() if kinds[kind]])
+        new, known = ("new ", f"; {self.baseline_summary}") if self.baseline_summary else ("", "")
+        found = (
+            listed([counted(kinds[kind], new + noun) for kind, noun in FINDING_NOUNS.items() if kinds[kind]]) + known
+        )
         unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
         gaps = [f"unsafe deviations are accepted: {unsafe}", *self.gaps] if unsafe else self.gaps
         return {
@@ -67,7 +70,16 @@ class SuiteJudgement(Judgement, Generic[R]):
             "deviates": with_gaps(f"{found}; no property is violated in {counted(self.checked, 'step')}", self.gaps),
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
-        }.get(self.verdict, with_gaps("no problems found", gaps))
+        }.get(self.verdict, with_gaps(self._claim if known else "no problems found", gaps))
+
+    @property
+    def baseline_summary(self) -> str:
+        """The number of known findings, such as "2 known, 1 fixed", or "" if no baseline lists any."""
+        return ""
+
+    @property
+    def _claim(self) -> str:
+        return f"no new finding; {self.baseline_summary}" if self.baseline_summary else super()._claim
 
     def __str__(self) -> str:
         overview = super().__str__()

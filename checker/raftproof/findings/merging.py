@@ -41,7 +41,7 @@ class AnyReproduction(Protocol):
     @property
     def needs(self) -> tuple[str, ...]: ...
     @property
-    def repeating(self) -> frozenset[str]: ...
+    def obstacle(self) -> str: ...
     @property
     def length(self) -> int: ...
     @property
@@ -157,7 +157,7 @@ def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) 
     alike = [other for other in others if other.symptom == symptom]
     if symptom.kind == "safety" or (symptom.kind == "panic" and all(map(causes_in, alike))):
         return min(causes_in(reproduction), key=len, default=symptom)
-    return symptom
+    return (symptom, reproduction.obstacle) if reproduction.obstacle else symptom
 
 
 def explains(cause: AnyReproduction, effect: AnyReproduction, others: Sequence[AnyReproduction]) -> bool:
@@ -174,15 +174,19 @@ def explains(cause: AnyReproduction, effect: AnyReproduction, others: Sequence[A
     return effect.guards.isdisjoint(independent - listed)
 
 
+def neglects_in(reproduction: AnyReproduction) -> set[str]:
+    return {cause.deviation.guard for cause in reproduction.causes if cause.deviation.is_neglect}
+
+
 def finding_of(group: Sequence[R], key: Hashable) -> Finding[R]:
-    """Keep a reproduction only if none with the same symptom and repeating messages needs fewer circumstances."""
+    """Keep a reproduction only if none with the same symptom needs fewer circumstances."""
     main = next((each for each in group if each.guards == key), group[0])
     kept = [main]
     for each in sorted(group, key=lambda each: (len(each.needs), each.length)):
         is_caused_alike = each.symptom.kind not in VIOLATIONS or each.guards <= main.guards
-        alike = [
-            other for other in kept if (other.symptom.broad, other.repeating) == (each.symptom.broad, each.repeating)
-        ]
+        alike = [other for other in kept if other.symptom.broad == each.symptom.broad]
+        if each.symptom.kind == "standstill":  # stalls that neglect different duties are probably different bugs
+            alike = [other for other in alike if neglects_in(other) == neglects_in(each)]
         if not alike or (is_caused_alike and not any(set(other.needs) <= set(each.needs) for other in alike)):
             kept.append(each)
     violations = [each for each in kept[1:] if each.symptom.kind != "deviation"]

@@ -4,6 +4,7 @@ import re
 from typing import Literal, NamedTuple
 
 from raftproof.oracle.steps import Role
+from raftproof.wording import printable
 
 FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
 """In the order of a report. The first three reject an implementation."""
@@ -51,6 +52,10 @@ class Symptom(NamedTuple):
     def broad(self) -> "Symptom":
         """The symptom in any kind of step."""
         return self._replace(deviation=None)
+
+    def __str__(self) -> str:
+        """The name of the symptom in a baseline, such as "Availability: election"."""
+        return printable(f"{self.rule}: {' '.join(self.detail.split())}") if self.detail else self.rule
 
 
 def without_values(text: str) -> str:

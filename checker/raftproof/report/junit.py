@@ -18,7 +18,7 @@ class JunitCase(NamedTuple):
     message: str = ""
     text: str = ""
     verdict: str = ""
-    """Becomes the `type` attribute of the failure or error."""
+    """Becomes the `type` attribute of the outcome."""
     seconds: float | None = None
     has_gaps: bool = False
     """Whether to show the message even though the test passed."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftproof.adapter.api import judgement_of_replay
-from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted
+from raftproof.adapter.findings.baseline import AcceptedDeviation, entries_for, is_accepted
 from raftproof.adapter.findings.reproductions import (
     deviation_symptoms,
     explanation_of,
@@ -125,7 +125,7 @@ def cluster_of(server: Any) -> Cluster:
     return LAST_CLUSTER[0]
 
 
-def symptoms_of(run: FinishedRun, allowed: Sequence[BaselineEntry]) -> Iterator[Symptom]:
+def symptoms_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Iterator[Symptom]:
     """Yield the run's violation if it has one, and then its deviations that are not allowed, the unsafe ones first."""
     if violation := violation_symptom(run):
         yield violation
@@ -136,7 +136,7 @@ def symptoms_of(run: FinishedRun, allowed: Sequence[BaselineEntry]) -> Iterator[
             yield symptom
 
 
-def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequence[BaselineEntry]) -> None:
+def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> None:
     """Fail if the run has cast doubt on a declared feature, and the feature has no effect even without faults."""
     __tracebackhide__ = True
     cluster = run.cluster

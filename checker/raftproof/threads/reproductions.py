@@ -94,7 +94,7 @@ class RunReproduction:
     original_size: int | None = None
 
     is_repeated = True
-    repeating = frozenset[str]()
+    obstacle = ""
 
     @property
     def symptom(self) -> Symptom:

@@ -1,4 +1,4 @@
-"""A baseline and `allow` accept deviations, as narrowly as their entries say. They never hide a violation."""
+"""`[[accept]]` in a baseline and `allow` accept deviations, as narrowly as they say. They never hide a violation."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftproof.adapter import judge_adapter, replay_schedule
-from raftproof.adapter.findings.baseline import BaselineEntry, extend_baseline, read_baseline
+from raftproof.adapter import judge_adapter, replay_schedule, write_baseline
+from raftproof.adapter.findings.baseline import AcceptedDeviation, read_baseline
 from raftproof.adapter.findings.saved import SavedSchedule, write_schedule
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
@@ -43,7 +43,7 @@ def leader_of_a_half() -> SavedSchedule:
     )
 
 
-def baseline_with(directory: Path, *entries: BaselineEntry) -> Path:
+def baseline_with(directory: Path, *entries: AcceptedDeviation) -> Path:
     fields = (msgspec.to_builtins(entry).items() for entry in entries)
     tables = ("[[accept]]\n" + "".join(f'{name} = "{value}"\n' for name, value in each) for each in fields)
     (directory / "baseline.toml").write_text("".join(tables), encoding="utf-8")
@@ -53,22 +53,22 @@ def baseline_with(directory: Path, *entries: BaselineEntry) -> Path:
 @pytest.mark.parametrize(
     ("entry", "verdict"),
     [
-        (BaselineEntry(*KIND), "accept"),
-        (BaselineEntry(GUARD), "accept"),
-        (BaselineEntry("skip-terms"), "deviates"),
-        (BaselineEntry(GUARD, role="follower"), "deviates"),
-        (BaselineEntry(GUARD, input="timeout"), "deviates"),
-        (BaselineEntry(GUARD, message_term="older"), "deviates"),
+        (AcceptedDeviation(*KIND), "accept"),
+        (AcceptedDeviation(GUARD), "accept"),
+        (AcceptedDeviation("skip-terms"), "deviates"),
+        (AcceptedDeviation(GUARD, role="follower"), "deviates"),
+        (AcceptedDeviation(GUARD, input="timeout"), "deviates"),
+        (AcceptedDeviation(GUARD, message_term="older"), "deviates"),
     ],
 )
-def test_an_entry_accepts_only_its_kind_of_step(entry: BaselineEntry, verdict: str, tmp_path: Path) -> None:
+def test_an_entry_accepts_only_its_kind_of_step(entry: AcceptedDeviation, verdict: str, tmp_path: Path) -> None:
     judgement = replay_schedule(mutant("half-rounded-up"), leader_of_a_half(), baseline=baseline_with(tmp_path, entry))
     assert (judgement.verdict, len(judgement.findings)) == (verdict, int(verdict == "deviates"))
     assert ("did not occur" in report_text(adapter_report(judgement))) == (verdict == "deviates")
 
 
-def test_a_baseline_hides_no_violation(tmp_path: Path) -> None:
-    baseline = baseline_with(tmp_path, BaselineEntry(GUARD))
+def test_an_accepted_deviation_hides_no_violation(tmp_path: Path) -> None:
+    baseline = baseline_with(tmp_path, AcceptedDeviation(GUARD))
     judgement = replay_schedule(mutant("half-rounded-up"), two_leaders(), baseline=baseline)
     assert (judgement.verdict, judgement.findings[0].main.guards) == ("reject", {GUARD})
     assert by_scripts(mutant("half-rounded-up"), 4, baseline=baseline, fail_fast=True).verdict == "reject"
@@ -109,25 +109,14 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
     seed, first = discover(lambda seed: (seed, judge(seed=seed)), lambda result: result[1].findings)
     assert first.verdict == "deviates"
     assert f"--allow {first.findings[0].rule}" in report_text(adapter_report(first))
-    extend_baseline(file, first.deviation_counts)
+    write_baseline(mutant("match-goes-back"), first, file)
     assert judge(seed=seed, baseline=file).is_accepted
-    baseline_with(tmp_path, BaselineEntry(first.findings[0].rule, input="crash"))
+    baseline_with(tmp_path, AcceptedDeviation(first.findings[0].rule, input="crash"))
     assert judge(seed=seed, baseline=file).findings
 
 
-def test_writing_keeps_reviewed_entries_and_comments(tmp_path: Path) -> None:
-    file = tmp_path / "baseline.toml"
-    reviewed = '# Ask Ann.\n[[accept]]\nguard = "skip-terms"\nreason = "reviewed"'
-    file.write_text(reviewed, encoding="utf-8")
-    assert extend_baseline(file, [KIND, KIND._replace(guard="skip-terms")]) == 1
-    assert read_baseline(file) == (BaselineEntry("skip-terms", reason="reviewed"), BaselineEntry(*KIND))
-    assert file.read_text(encoding="utf-8").startswith(reviewed)
-    assert file.read_text(encoding="utf-8").count("# unsafe") == 1
-    assert extend_baseline(file, [KIND]) == 0
-
-
 def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    reviewed = BaselineEntry("skip-terms", reason="reviewed")
+    reviewed = AcceptedDeviation("skip-terms", reason="reviewed")
     file = baseline_with(tmp_path, reviewed)
     write_schedule(leader_of_a_half(), tmp_path / "found.json")
     command = ["judge", "adapter", f"{REFERENCE} --mutant half-rounded-up", "--replay", str(tmp_path / "found.json")]
@@ -135,10 +124,19 @@ def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.C
     out = capsys.readouterr().out
     assert f"--allow {GUARD}" in out
     assert "has 1 new entry to review" in out
-    assert read_baseline(file) == (reviewed, BaselineEntry(*KIND))
+    baseline = read_baseline(file)
+    assert (baseline.accept, [entry.symptom for entry in baseline.known]) == ((reviewed,), [GUARD])
 
+
+KNOWN = b'[[known]]\nsymptom = "x"\ncause = []\nneeds = []\n'
 
 INVALID = {
+    "no schedule": (KNOWN, "missing required field `schedule`"),
+    "no JSON": (KNOWN + b'schedule = "x"', "known finding 1 has an invalid schedule"),
+    "no servers": (
+        KNOWN + b"""schedule = '{"servers": [], "network": "fifo", "seed": 1, "events": []}'""",
+        "at least one server",
+    ),
     "no TOML": (b"hello", "invalid baseline"),
     "no text": (b"\xff", "invalid baseline"),
     "unknown table": (b"[[allow]]", "unknown field `allow`"),

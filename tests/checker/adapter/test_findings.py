@@ -47,7 +47,7 @@ def a_late_vote(cluster: ScriptedCluster) -> None:
 @pytest.mark.parametrize(
     ("name", "servers", "script", "needs"),
     [
-        ("half-rounded-up", "1234", two_halves, "an even number of servers"),
+        ("half-rounded-up", "1234", two_halves, "an even number of voters"),
         ("count-old-votes", "123", a_late_vote, "a message of an older term"),
     ],
 )
@@ -187,7 +187,7 @@ def test_a_rare_bug_does_not_shrink_into_a_known_one() -> None:
 
     adapter = Changed(fail_at_reads)
     frequent, rare = run("read"), run("crash", "restart", "timeout", "heartbeat", "read")
-    assert not rare.pattern.is_explained_by([frequent.pattern])
+    assert not rare.pattern.find_match([frequent.pattern])
     assert shrunk_reproduction(adapter, rare, 1_000, lambda: False).pattern == frequent.pattern
     kept = shrunk_reproduction(adapter, rare, 1_000, lambda: False, [frequent.pattern])
     assert [event.do for event in kept.saved.events] == ["crash", "restart", "timeout", "read"]

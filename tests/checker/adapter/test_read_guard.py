@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster
-from raftproof.adapter.findings.patterns import suspect_guards
 from raftproof.adapter.findings.reproductions import Reproduction, reproduction_of, violation_symptom
 from raftproof.adapter.protocol import ClusterOptions, StoppedError
 from raftproof.adapter.reference import LeaseFreeServer, ReferenceAdapter, ReferenceServer
@@ -213,5 +212,4 @@ def test_an_unconfirmed_read_is_no_suspect_for_other_faults() -> None:
     with pytest.raises(StoppedError):
         cluster.ask("compact", "1")
     assert not reproduce_violation(cluster).guards
-    assert not suspect_guards("Election Safety", cluster.executed)
-    assert suspect_guards("Linearizable Reads", cluster.executed) == {UNCONFIRMED_READ}
+    assert f"the deviation {UNCONFIRMED_READ}" not in reproduce_violation(cluster).pattern.needs

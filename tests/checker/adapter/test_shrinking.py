@@ -7,9 +7,7 @@ import pytest
 
 from raftproof.adapter.findings.reproductions import (
     deviation_symptoms,
-    reproduction_of,
     schedule_showing,
-    shrunk_reproduction,
     violation_symptom,
 )
 from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
@@ -101,16 +99,7 @@ def test_shrinking_ends_at_its_limit() -> None:
     asked = []
     counting = Changed(lambda request, ask: asked.append(request) or ask(request), MUTANTS["forget-log"].variant)
     assert reproduce(counting, run, symptom, max_requests=1).is_repeated
-    assert len(asked) <= 2 * len(run.cluster.requests)
-
-
-def test_a_schedule_that_is_too_long_to_read_may_exceed_the_limit() -> None:
-    adapter = responding("heartbeat", {"error": "boom"})
-    events = (*(ClusterEvent(number, "timeout", "1") for number in range(1, 60)), ClusterEvent(60, "heartbeat", "1"))
-    run = replay(adapter, Schedule(ClusterSetup(), events))
-    found = reproduction_of(run, violation_symptom(run), "a test")
-    lengths = [shrunk_reproduction(adapter, found, 0, lambda: False, (), limit).length for limit in (0, 1_000)]
-    assert lengths == [60, 2]
+    assert len(asked) <= 3 * len(run.cluster.requests)
 
 
 def test_the_suffixes_of_a_schedule_have_a_linear_total_length() -> None:

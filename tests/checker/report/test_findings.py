@@ -87,11 +87,11 @@ def test_json_names_the_cause_and_the_saved_file(tmp_path: Path) -> None:
     assert "<svg" in page
 
 
-def test_saving_deletes_only_the_schedules_of_an_earlier_report(tmp_path: Path) -> None:
+def test_saving_sets_aside_the_schedules_of_an_earlier_report(tmp_path: Path) -> None:
     for name in ("finding-7b-log-matching.json", "finding-mine.json", "notes.txt"):
         (tmp_path / name).touch()
     save_report(adapter_report(rejected()), tmp_path)
-    kept = {"finding-mine.json", "notes.txt"}
+    kept = {"earlier-e3b0c442-log-matching.json", "finding-mine.json", "notes.txt"}
     assert {path.name for path in tmp_path.iterdir()} == {*kept, "report.html", "finding-1-election-safety.json"}
 
 

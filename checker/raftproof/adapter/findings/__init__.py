@@ -2,5 +2,7 @@
 
 - `reproductions`: shrinks a failing schedule, replays it, and describes it. `saved` defines the file format.
 - `causes`: the deviations from the specification that lead to a violation.
-- `baseline`: the deviations that the library's maintainers have accepted.
+- `patterns`: what identifies a finding: its symptom, its cause and its `ingredients`.
+- `baseline`: the file of findings that the library's maintainers have reviewed. `known` compares a library with it.
+- `earlier`: the files of the findings that earlier runs have saved.
 """

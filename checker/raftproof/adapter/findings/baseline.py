@@ -1,31 +1,31 @@
-"""A baseline: the deviations from the specification that a library's maintainers have reviewed and accept.
+"""The file format of a baseline: what a library's maintainers have reviewed, and do not want to fail their CI job.
 
-Each entry is as specific as possible: it records the guard, the server's role and the input. As a result, a
-new bug that makes the same guard false elsewhere is still reported. A baseline never hides a violated property.
+A table `[[known]]` is one known finding, like an expected failure in pytest. A table `[[accept]]` accepts a deviation
+that is part of the library's design, under any circumstances.
 """
 
+import json
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
 import msgspec
 
-from raftproof.adapter.cluster import Executed, request_name
 from raftproof.adapter.duties.catalogue import DUTIES
+from raftproof.adapter.findings.patterns import TIME_INPUTS
+from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.findings.saved import StoredSchedule, fault_of_schedule
+from raftproof.adapter.replay import Schedule
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
 from raftproof.findings.symptoms import DeviationKind, MessageTerm
 from raftproof.oracle.steps import Role
 from raftproof.oracle.trace.guards import GUARDS, allowed_guards
-from raftproof.wording import find_name
+from raftproof.wording import find_name, printable
 
 HEADING = """\
-# Deviations from the specification that `raftproof judge adapter --baseline FILE` accepts.
-# Review each entry, and give its reason. An entry without role, input or message_term accepts more.
+# The known findings, for which `raftproof judge adapter --baseline FILE` does not fail. `--write-baseline FILE` adds
+# entries. Review each one, and give its reason. See `raftproof docs guides/baseline`.
 """
-
-TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
-
-REMARKS = {"unsafe": "  # unsafe: the proof needs this guard", "neglected duty": "  # a neglected duty"}
 
 
 def severity_of(name: str) -> str:
@@ -33,16 +33,7 @@ def severity_of(name: str) -> str:
     return "neglected duty" if name in DUTIES else "unsafe" if GUARDS[name].is_needed else "harmless"
 
 
-def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
-    message = executed.message
-    before = executed.before
-    if message is None:
-        return DeviationKind(guard, before.role, executed.fired_timer or request_name(executed.event), "none")
-    term: MessageTerm = "same" if message.term == before.term else "older" if message.term < before.term else "newer"
-    return DeviationKind(guard, before.role, type(message).__name__, term)
-
-
-class BaselineEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """Accepts the deviations that have these fields of `DeviationKind`. A missing field matches all values."""
 
     guard: str
@@ -58,48 +49,79 @@ class BaselineEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
         return all(value in (None, other) for value, other in zip(own, kind, strict=True))
 
 
-class BaselineFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class KnownFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The fields of a `FaultPattern`, a reason, and a `StoredSchedule` in JSON that shows the finding."""
+
+    symptom: str
+    cause: tuple[str, ...]
+    needs: tuple[str, ...]
+    schedule: str
+    reason: str = ""
+
+    def parsed_schedule(self) -> Schedule:
+        return msgspec.json.decode(self.schedule, type=StoredSchedule).schedule
+
+
+class Baseline(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The content of a baseline, in TOML."""
 
-    accept: tuple[BaselineEntry, ...] = ()
+    known: tuple[KnownFinding, ...] = ()
+    accept: tuple[AcceptedDeviation, ...] = ()
 
 
-def is_accepted(kind: DeviationKind, baseline: Iterable[BaselineEntry]) -> bool:
+def is_accepted(kind: DeviationKind, baseline: Iterable[AcceptedDeviation]) -> bool:
     return any(entry.accepts(kind) for entry in baseline)
 
 
-def entries_for(allow: Collection[str]) -> list[BaselineEntry]:
+def entries_for(allow: Collection[str]) -> list[AcceptedDeviation]:
     """Return entries that accept whole guards and duties. Raises UsageError for an unknown name."""
     names = {find_name(name, DUTIES) or name for name in ([allow] if isinstance(allow, str) else allow)}
     guards = allowed_guards(sorted(names - DUTIES.keys()), other_names=DUTIES)
-    return [BaselineEntry(name) for name in sorted(guards | (names & DUTIES.keys()))]
+    return [AcceptedDeviation(name) for name in sorted(guards | (names & DUTIES.keys()))]
 
 
-def read_baseline(path: Path) -> tuple[BaselineEntry, ...]:
+def read_baseline(path: Path) -> Baseline:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
     try:
-        entries = msgspec.toml.decode(read_file(path), type=BaselineFile).accept
+        baseline = msgspec.toml.decode(read_file(path), type=Baseline)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise FormatError(str(path), 0, f"invalid baseline: {error}") from error
-    for number, entry in enumerate(entries, 1):
+    for number, known in enumerate(baseline.known, 1):
+        try:
+            fault = fault_of_schedule(known.parsed_schedule())
+        except msgspec.DecodeError as error:
+            fault = str(error)
+        if fault:
+            raise FormatError(str(path), 0, f"known finding {number} has an invalid schedule: {fault}")
+    for number, entry in enumerate(baseline.accept, 1):
         if entry.guard not in GUARDS and entry.guard not in DUTIES:
             try:
                 entries_for([entry.guard])
             except UsageError as error:
                 raise FormatError(str(path), 0, f"entry {number}: {error}") from error
             raise FormatError(str(path), 0, f"entry {number}: expected the name of one guard, not {entry.guard!r}")
-    return entries
+    return baseline
 
 
-def extend_baseline(path: Path, kinds: Iterable[DeviationKind]) -> int:
-    """Append an entry for each kind that a file does not accept yet; return their number. The file need not exist."""
-    known = read_baseline(path) if path.is_file() else ()
+def append_to_baseline(path: Path, findings: Iterable[Reproduction]) -> None:
+    """Add entries to a file, which need not exist. Its text stays as it is, with the maintainers' comments."""
     text = read_file(path).decode() if path.is_file() else HEADING
-    named = [kind for kind in sorted(kinds) if kind.guard in GUARDS or kind.guard in DUTIES]
-    new = [kind for kind in named if not is_accepted(kind, known)]
-    for kind in new:
-        remark = REMARKS.get(severity_of(kind.guard), "")
-        lines = [f'{name} = "{value}"' for name, value in kind._asdict().items()]
-        text += "\n".join(["", f"[[accept]]{remark}", *lines, 'reason = ""', ""])
-    write_file(path, text)
-    return len(new)
+    write_file(path, "\n".join([text.rstrip("\n") + "\n", *map(entry_text, findings)]))
+
+
+def entry_text(found: Reproduction) -> str:
+    symptom, cause, needs = found.pattern
+    fields = {"reason": "", "symptom": str(symptom), "cause": sorted(cause), "needs": sorted(needs)}
+    lines = [f"[[known]]  # {printable(found.title)}"]
+    lines += [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]
+    return "\n".join([*lines, "schedule = '''", schedule_text(found.saved), "'''", ""])
+
+
+def schedule_text(saved: StoredSchedule) -> str:
+    """Return JSON with a line for each event. It has no single quote, which might end its string in TOML."""
+    fields = {
+        name: value for name, value in msgspec.to_builtins(saved).items() if name in StoredSchedule.__struct_fields__
+    }
+    events = ",\n".join(f"  {json.dumps(event)}" for event in fields.pop("events"))
+    text = f'{json.dumps(fields).removesuffix("}")}, "events": [\n{events}\n]}}'
+    return text.replace("'", r"\u0027")

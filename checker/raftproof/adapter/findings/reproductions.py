@@ -3,20 +3,21 @@
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import PurePath
+from typing import NamedTuple
 
-from raftproof.adapter.cluster import AdapterCluster, Checks
+from raftproof.adapter.cluster import AdapterCluster, Checks, Executed
 from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.findings.baseline import deviation_kind
 from raftproof.adapter.findings.causes import causes_of
-from raftproof.adapter.findings.patterns import FaultPattern, circumstances_of, pattern_of, repeating_types
+from raftproof.adapter.findings.ingredients import ingredients_of, without_ingredient
+from raftproof.adapter.findings.patterns import FaultPattern, deviation_kind, pattern_of
 from raftproof.adapter.findings.saved import Mark, SavedSchedule, saved_schedule
 from raftproof.adapter.findings.story import StoryStep, story_of
 from raftproof.adapter.protocol import Adapter, StackFrame
-from raftproof.adapter.recovery import FULL_PATIENCE, GOALS_OF_A_LEADER, Standstill
+from raftproof.adapter.recovery import GOALS_OF_A_LEADER, Standstill
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.adapter.shrinking import shrunk, without_clocks
+from raftproof.adapter.shrinking import complexity, shrunk, without_clocks
 from raftproof.findings.budget import LimitReachedError
 from raftproof.findings.causes import DeviatingStep, may_affect
 from raftproof.findings.merging import Finding
@@ -26,7 +27,7 @@ from raftspec import properties
 
 MAX_DETAIL_CHARACTERS = 200
 
-MAX_READABLE_EVENTS = 40
+FALLBACKS = 6
 
 TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
 
@@ -39,9 +40,9 @@ class Reproduction:
         violation: The violated property; for a deviation, the false guard.
         causes: The deviations that a safety violation depends on, or the neglected duty that explains a standstill.
             For all faults but safety violations, also the earlier deviations that are only suspects.
-        needs: The unusual circumstances of the schedule, such as "a restart".
+        needs: The ingredients of the schedule, such as "a restart".
         saved: The schedule and its steps. For a standstill, the steps include the recovery.
-        repeating: The types of the messages that repeat in a standstill.
+        pattern: What identifies the fault.
         found_by: The part of the suite.
         original_length: The number of events before shrinking; None if it was not shrunk.
         is_repeated: False if the same requests did not show the fault again.
@@ -50,7 +51,8 @@ class Reproduction:
         has_ticks: Whether the library's own timers ran. Otherwise, a liveness violation rests on the judge's timers.
         promises: The duties that were promised for the run.
         traceback: For a failure, the calls that led to it, the outermost first.
-        suspects: The guards of its `pattern`.
+        obstacle: For a liveness violation, what keeps the cluster from its goal.
+        is_minimal: Whether shrinking has ended before its budget was spent.
     """
 
     symptom: Symptom
@@ -58,14 +60,15 @@ class Reproduction:
     causes: tuple[DeviatingStep, ...]
     needs: tuple[str, ...]
     saved: SavedSchedule
-    repeating: frozenset[str]
+    pattern: FaultPattern
     found_by: str
     original_length: int | None = None
     is_repeated: bool = True
     unmet_goal: str = ""
     turning_point: int | None = None
     traceback: tuple[StackFrame, ...] = ()
-    suspects: frozenset[str] = frozenset()
+    obstacle: str = ""
+    is_minimal: bool = False
     has_ticks: bool = False
     promises: frozenset[str] = frozenset()
 
@@ -92,9 +95,35 @@ class Reproduction:
     def guards(self) -> frozenset[str]:
         return frozenset(cause.deviation.guard for cause in self.causes)
 
-    @property
-    def pattern(self) -> FaultPattern:
-        return FaultPattern(self.symptom, self.suspects, frozenset(self.needs), self.repeating)
+
+class ObservedFault(NamedTuple):
+    """A symptom that a run shows after `length` events. It is far cheaper to make than a `Reproduction`."""
+
+    run: FinishedRun
+    symptom: Symptom
+    length: int
+    pattern: FaultPattern
+
+    def reproduction(self, found_by: str) -> Reproduction:
+        return reproduction_of(self.run, self.symptom, found_by)
+
+    def schedules_without(self, ingredients: Collection[str]) -> list[Schedule]:
+        """Return the schedules that test whether the fault really needs each of some ingredients."""
+        cluster, schedule = self.run.cluster, self.run.schedule
+        if self.symptom.deviation:  # a later step of the same kind may deviate for another reason
+            end = max(end for symptom, end in deviation_symptoms(cluster) if symptom == self.symptom)
+            schedule = Schedule(cluster.setup, tuple(cluster.events[:end]))
+        plainer = (without_ingredient(schedule, cluster.executed, name) for name in sorted(ingredients))
+        return list(dict.fromkeys(filter(None, plainer)))
+
+
+def faults_in(run: FinishedRun) -> Iterator[ObservedFault]:
+    """Yield the violation that ends a run, and its first deviation of each kind."""
+    lengths = {ending: len(run.schedule.events)} if (ending := violation_symptom(run)) else {}
+    for symptom, length in deviation_symptoms(run.cluster):
+        lengths.setdefault(symptom, length)
+    for symptom, length in lengths.items():
+        yield ObservedFault(run, symptom, length, pattern_of(run, symptom, length))
 
 
 def violation_symptom(run: FinishedRun) -> Symptom | None:
@@ -135,35 +164,32 @@ def shrunk_reproduction(
     max_requests: int,
     must_stop: Callable[[], bool],
     known: Collection[FaultPattern] = (),
-    max_requests_if_long: int = 0,
+    keeps_pattern: bool = False,
 ) -> Reproduction:
     """Shrink the schedule of a reproduction, and repeat the result with all checks.
 
-    A shorter schedule often shows a more frequent bug with the same symptom. So if no `known` pattern explains the
-    original schedule, then none explains the result either.
-
-    While the schedule is too long to read, the limit is `max_requests_if_long`, if that is higher.
+    A shorter schedule often shows a more frequent bug with the same symptom. So if the original schedule matches no
+    `known` pattern, then neither does the result. With `keeps_pattern`, and for each stall, the original also matches
+    the result: the cause is the same, and no ingredient is added.
     """
-    symptom = found.symptom
-    if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
+    if found.symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
-    start = found.saved.schedule
-    # Most faults do not depend on time, and their schedules are far shorter without it.
-    if start.setup.options.ticks or any(event.do == "tick" for event in start.events):
-        with suppress(*END_OF_RUN):
-            untimed = without_clocks(start, replay(adapter, start._replace(down=None), "properties").cluster.executed)
-            start = schedule_showing(replay(adapter, untimed), symptom) or start
-    avoided = [] if found.pattern.is_explained_by(known) else [other for other in known if other.symptom == symptom]
-    # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
-    for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
-        attempts = ShrinkAttempts(
-            adapter, symptom, patience, max_requests, must_stop, avoided, max_requests_if_long, len(start.events)
-        )
-        with suppress(*END_OF_RUN):
-            repeated = replay(adapter, shrunk(start, attempts))
-            if schedule_showing(repeated, symptom):
-                result = reproduction_of(repeated, symptom, found.found_by, find_turning_point(repeated))
-                return replace(result, original_length=found.length)
+    avoided = [
+        other for other in known if other.symptom == found.pattern.symptom and not found.pattern.find_match([other])
+    ]
+    keeps_pattern |= found.symptom.kind == "standstill"
+    attempts = ShrinkAttempts(adapter, found, max_requests, must_stop, avoided, keeps_pattern)
+    original = found.saved.schedule
+    with suppress(*END_OF_RUN):
+        shrunk(attempts.without_needless_ingredients(original), attempts)
+        # The attempts had short recoveries, in which a library may only be slow. So an earlier one may have to do.
+        for schedule in attempts.fallbacks(original):
+            repeated = replay(adapter, schedule)
+            if attempts.schedule_with_fault(repeated):
+                is_minimal = not attempts.is_spent()
+                turning_point = find_turning_point(repeated) if is_minimal else None
+                result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
+                return replace(result, original_length=found.original_length or found.length, is_minimal=is_minimal)
     return replace(found, is_repeated=False)
 
 
@@ -172,37 +198,65 @@ class ShrinkAttempts:
     """Replays the candidates of a shrinker. They are compared with the specification only if their guards matter."""
 
     adapter: Adapter
-    symptom: Symptom
-    patience: int
+    found: Reproduction
     max_requests: int
     must_stop: Callable[[], bool]
-    avoided: Collection[FaultPattern] = ()
-    max_requests_if_long: int = 0
-    shortest: int = 0
+    avoided: Collection[FaultPattern]
+    keeps_pattern: bool
     requests: int = 0
+    successes: list[Schedule] = field(default_factory=list)
+    executed: Sequence[Executed] = ()
+    """The events of the last schedule that has shown the fault, with their results."""
 
     def __call__(self, schedule: Schedule) -> Schedule | None:
-        is_extended = self.shortest > MAX_READABLE_EVENTS and self.requests < self.max_requests_if_long
-        if (self.requests >= self.max_requests and not is_extended) or self.must_stop():
+        if self.is_spent():
             raise LimitReachedError
+        symptom = self.found.symptom
+        has_guards = symptom.kind != "standstill" and symptom.rule not in DUTIES
+        needs_guards = has_guards and (symptom.deviation or self.avoided or self.keeps_pattern)
+        checks: Checks = "specification" if needs_guards else "properties"
         try:
-            is_guard = self.symptom.deviation and self.symptom.rule not in DUTIES
-            needs_guards = is_guard or any(pattern.guards for pattern in self.avoided)
-            checks: Checks = "specification" if needs_guards else "properties"
-            run = replay(
-                self.adapter, schedule, checks, self.patience, tests_leader=self.symptom.detail in GOALS_OF_A_LEADER
-            )
+            run = replay(self.adapter, schedule, checks, patience=1, tests_leader=symptom.detail in GOALS_OF_A_LEADER)
         except END_OF_RUN:  # the adapter may not support a smaller cluster
             self.requests += 1
             return None
         self.requests += len(run.cluster.requests)
         if run.cluster.violation is not None and run.cluster.violation.rule == TIMELY_RESPONSES:
             raise LimitReachedError
-        if self.avoided and pattern_of(run, self.symptom).is_explained_by(self.avoided):
-            return None
-        if showing := schedule_showing(run, self.symptom):
-            self.shortest = min(self.shortest, len(showing.events))
+        if showing := self.schedule_with_fault(run):
+            self.successes.append(showing)
+            self.executed = run.cluster.executed
         return showing
+
+    def is_spent(self) -> bool:
+        return self.requests >= self.max_requests or self.must_stop()
+
+    def schedule_with_fault(self, run: FinishedRun) -> Schedule | None:
+        """Return the schedule of a run up to the fault that is being shrunk; None if it shows none, or another bug."""
+        showing = schedule_showing(run, self.found.symptom)
+        if showing and (self.avoided or self.keeps_pattern):
+            pattern = pattern_of(run, self.found.symptom, len(showing.events))
+            if pattern.find_match(self.avoided) or (
+                self.keeps_pattern and not self.found.pattern.find_match([pattern])
+            ):
+                return None
+        return showing
+
+    def without_needless_ingredients(self, schedule: Schedule) -> Schedule:
+        """Leave out time and whole ingredients. These few attempts do most for recognizing the fault in other runs."""
+        self.executed = replay(self.adapter, schedule._replace(down=None), "nothing").cluster.executed
+        with suppress(LimitReachedError):
+            if schedule.setup.options.ticks or any(event.do == "tick" for event in schedule.events):
+                schedule = self(without_clocks(schedule, self.executed)) or schedule
+            for ingredient in sorted(self.found.pattern.needs):
+                plainer = without_ingredient(schedule, self.executed, ingredient)
+                schedule = (plainer and self(plainer)) or schedule
+        return schedule
+
+    def fallbacks(self, original: Schedule) -> list[Schedule]:
+        """Return the simplest schedule that has shown the fault, a few of those before it, and the original."""
+        simplest_first = sorted(self.successes, key=complexity)
+        return list(dict.fromkeys([*simplest_first[:: 1 + len(simplest_first) // FALLBACKS], original]))
 
 
 def find_turning_point(run: FinishedRun) -> int | None:
@@ -253,18 +307,19 @@ def reproduction_of(
     if turning_request:  # after idle ticks, the next step shows their effect
         turning_point = next((step.number for step in story if step.request >= turning_request), None)
         marks[turning_point or 0].append(TURNING_POINT)
+    length = standstill.start if standstill else end
     return Reproduction(
         symptom,
         violation if standstill else replace(violation, where=f"step {story[-1].number:,}"),
         causes,
-        tuple(sorted(circumstances_of(cluster.setup, cluster.executed[: standstill.start if standstill else end]))),
+        tuple(sorted(ingredients_of(cluster.setup, cluster.executed[:length]))),
         saved_schedule(run, end, violation, story, marks),
-        repeating_types(run),
+        pattern_of(run, symptom, length),
         found_by,
         unmet_goal=standstill.unmet_goal if standstill else "",
         turning_point=turning_point,
         traceback=cluster.traceback if symptom.kind == "panic" else (),
-        suspects=pattern_of(run, symptom).guards,
+        obstacle=standstill.obstacle if standstill else "",
         has_ticks=cluster.has_ticks,
         promises=cluster.promises,
     )

@@ -60,30 +60,40 @@ class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     marks: tuple[Mark, ...] = ()
 
 
-class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A schedule, the rule that an adapter broke in it, and the trace. `servers` includes the spares."""
+class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
+    """All that a replay needs. `servers` includes the spares. For a stall, a recovery without `down` follows."""
 
-    format: str
     servers: tuple[str, ...]
+    spares: tuple[str, ...] = ()
     network: Network
     seed: int
+    options: ClusterOptions = NO_OPTIONS
+    promises: tuple[str, ...] = ()
+    down: tuple[str, ...] | None = None
     events: tuple[ClusterEvent, ...]
+
+    @property
+    def schedule(self) -> Schedule:
+        members = tuple(server for server in self.servers if server not in self.spares)
+        setup = ClusterSetup(members, self.spares, self.options, self.seed, self.network, self.promises)
+        return Schedule(setup, self.events, self.down)
+
+
+class SavedSchedule(StoredSchedule, frozen=True):
+    """A schedule, the rule that an adapter broke in it, and the trace."""
+
+    format: str
     rule: str
     reason: str
     implementation: str = msgspec.field(name="peer")
     header: TraceHeader
     trace: tuple[TraceStep, ...]
-    spares: tuple[str, ...] = ()
-    options: ClusterOptions = NO_OPTIONS
-    promises: tuple[str, ...] = ()
     requests: tuple[dict[str, Any], ...] = ()
     """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
     story: tuple[SavedStep, ...] | None = None
     failed: SavedStep | None = None
     """In a file without a story: the last request, if no step was reported for it."""
 
-    down: tuple[str, ...] | None = None
-    """For a standstill: the servers without which the recovery runs, after the `events`."""
     recovery_start: int | None = None
     loop_start: int | None = None
     """The numbers of steps before the recovery, and before those that repeat: in the story, or else in the trace."""
@@ -108,12 +118,6 @@ class SavedSchedule(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
         starts = 0 if self.story is not None else len(self.trace) - len(self.later_steps)
         loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
         return (self.recovery_start or starts) - starts, loop_start
-
-    @property
-    def schedule(self) -> Schedule:
-        members = tuple(server for server in self.servers if server not in self.spares)
-        setup = ClusterSetup(members, self.spares, self.options, self.seed, self.network, self.promises)
-        return Schedule(setup, self.events, self.down)
 
 
 def saved_schedule(
@@ -208,21 +212,29 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 def read_schedule(path: Path) -> SavedSchedule:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
     saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
-    for server in (*saved.servers, *saved.spares):
-        if not server.isprintable():  # a newline would add lines to every part of the report
-            raise FormatError(str(path), 0, f"invalid server name {server!r}: expected printable characters")
-    known = (*saved.servers, *saved.spares, None)
-    for event in saved.events:
-        for name in (event.server, event.sender, event.member, *event.add, *event.remove):
-            if name not in known:
-                text = f"event {event.number} names server {name!r}, which is not in `servers`"
-                raise FormatError(str(path), 0, text)
-        for name in NEEDED_FIELDS.get(event.do, ()):
-            if getattr(event, name) is None:
-                raise FormatError(str(path), 0, f"event {event.number} is a {event.do}: expected its `{name}`")
-    if fault := fault_of_steps(saved):
+    if fault := fault_of_schedule(saved.schedule) or fault_of_steps(saved):
         raise FormatError(str(path), 0, fault)
     return saved
+
+
+def fault_of_schedule(schedule: Schedule) -> str:
+    """Return why a schedule from a file cannot be replayed; "" if it can."""
+    servers = schedule.setup.servers
+    if not schedule.setup.members:
+        return "expected at least one server that is not a spare"
+    for server in servers:
+        if not server.isprintable():  # a newline would add lines to every part of the report
+            return f"invalid server name {server!r}: expected printable characters"
+    if strangers := set(schedule.down or ()).difference(servers):
+        return f"`down` names server {min(strangers)!r}, which is not in `servers`"
+    for event in schedule.events:
+        for name in (event.server, event.sender, event.member, *event.add, *event.remove):
+            if name not in (*servers, None):
+                return f"event {event.number} names server {name!r}, which is not in `servers`"
+        for name in NEEDED_FIELDS.get(event.do, ()):
+            if getattr(event, name) is None:
+                return f"event {event.number} is a {event.do}: expected its `{name}`"
+    return ""
 
 
 def fault_of_steps(saved: SavedSchedule) -> str:

@@ -11,6 +11,7 @@ from raftproof.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
 from raftproof.adapter.recovery.fairness import fair_schedule
 from raftproof.adapter.recovery.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
 from raftproof.adapter.recovery.neglects import find_cause
+from raftproof.adapter.recovery.obstacles import StalledCluster
 from raftproof.adapter.recovery.quorums import lasting_voters
 from raftproof.adapter.recovery.stability import Tenure, needless_end, undisputed_tenure
 from raftproof.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
@@ -20,7 +21,7 @@ from raftspec import properties
 
 FULL_PATIENCE = 8
 """The default *patience*, which multiplies the number of rounds that a recovery may take before it counts as stalled.
-Shrinking uses a patience of 1, and then confirms its result with the full patience."""
+The search and the shrinking use a patience of 1, and then confirm their results with the full patience."""
 
 LEADER_TEST_CHANCE = 0.2
 """The share of the random recoveries that go on to test the idle leader, which takes longer than the recovery."""
@@ -68,6 +69,8 @@ class Standstill(NamedTuple):
     """The range of events that repeats once the cluster is stuck."""
     unmet_goal: str
     """What failed to happen, such as "server 2 does not catch up"."""
+    obstacle: str
+    """What keeps the cluster from the goal, such as "a learner refuses the leader's snapshot"."""
     cause: Neglect | None = None
 
 
@@ -100,6 +103,7 @@ class Recovery:
         self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + timeout)
         self._round_starts: list[int] = []
         self._has_heartbeats = False
+        self._obstacles: dict[UnmetGoal, str] = {}
         self._tenure: Tenure | None = None
         self._deposed: tuple[UnmetGoal, int] | None = None
         """The first violation of Leader Stability, and the position after the event that deposed the leader."""
@@ -181,6 +185,7 @@ class Recovery:
                 return unmet
             rounds = len(self._round_starts)
             if rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds):
+                self._obstacles[unmet] = self._find_obstacle(unmet)  # the timeouts may depose the leader
                 return None if self._recovers_at_timeouts(unmet) else unmet
             changes = cluster.changes
             self._run_round()
@@ -265,6 +270,10 @@ class Recovery:
         self._schedule.run_round()
         return any(entry.configuration for entry in cluster.logs[leader][last:])
 
+    def _find_obstacle(self, unmet: UnmetGoal, end: int | None = None) -> str:
+        events = self._cluster.executed[self._start : end]
+        return StalledCluster(self._cluster, self._schedule.live, events).find_obstacle(unmet)
+
     def _standstill(self, unmet: UnmetGoal, end: int | None = None) -> Standstill | None:
         """Record the violation in the cluster and return it, unless Raft no longer promises a recovery.
 
@@ -287,7 +296,8 @@ class Recovery:
         without = f" without {listed(schedule.down)}" if schedule.down else ""
         rule = RULES.get(unmet.goal, properties.LIVENESS)
         cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
-        return Standstill(unmet.goal, schedule.down, self._start, loop, unmet_goal, cause)
+        obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
+        return Standstill(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
 
 
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:

@@ -17,9 +17,14 @@ from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, 
 from raftproof.adapter.schedules.scenarios import Scenario
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.collecting import RunCollector
-from raftproof.adapter.suite.escalation import recover_after_deviations, search_after_unsafe_deviations
+from raftproof.adapter.suite.escalation import (
+    recover_after_deviations,
+    search_after_unsafe_deviations,
+    take_second_looks,
+)
 from raftproof.adapter.suite.parts import (
     SCRIPTS,
+    ConfirmingPart,
     FeaturePart,
     ProbePart,
     ScriptPart,
@@ -48,16 +53,17 @@ class BatchRunner:
         result, part = self.result, self._batch.part
         try:
             self._run_part()
-            if not isinstance(part, ShrinkingPart):
+            if not isinstance(part, ConfirmingPart | ShrinkingPart):
+                take_second_looks(self._runs)
                 recover_after_deviations(self._runs)
-            search_after_unsafe_deviations(self._runs)
+                search_after_unsafe_deviations(self._runs)
         except UnsupportedSetupError as error:
             result.left_out = error.reason
         except END_OF_RUN as error:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)
         finally:
-            self._runs.describe_faults(part.found.found_by if isinstance(part, ShrinkingPart) else str(part))
+            self._runs.describe_faults()
         return result
 
     def _run_part(self) -> None:
@@ -71,20 +77,17 @@ class BatchRunner:
                     self._runs.add(replay(self._adapter, schedule))
             case TapePart():
                 TapeSearch(self._runs, part).run()
+            case ConfirmingPart():
+                self._runs.confirm_stalls(part.stalls)
             case ShrinkingPart():
                 self._shrink(part)
 
     def _shrink(self, part: ShrinkingPart) -> None:
         batch = self._batch
-        shrunk = shrunk_reproduction(
-            self._adapter,
-            part.found,
-            batch.requests,
-            self._runs.is_late,
-            batch.knowledge.patterns,
-            part.max_requests_if_long,
-        )
-        self.result.shrunk = shrunk
+        self._runs.found_by = part.found.found_by
+        others = (*batch.knowledge.known, *batch.knowledge.shrunk)
+        shrunk = shrunk_reproduction(self._adapter, part.found, batch.requests, self._runs.is_late, others)
+        self.result.shrunk = part.found, shrunk
         guard = shrunk.symptom.rule
         is_unsafe = any(cause.deviation.is_unsafe for cause in shrunk.causes if cause.deviation.guard == guard)
         if shrunk.symptom.kind == "deviation" and is_unsafe and shrunk.is_repeated:
@@ -92,6 +95,7 @@ class BatchRunner:
             cluster = replay(self._adapter, shrunk.saved.schedule, "properties").cluster
             if cluster.violation is None:
                 self._runs.add_unsafe_start(guard, set(shrunk.guards), cluster, len(cluster.executed))
+                search_after_unsafe_deviations(self._runs)
 
     def _run_script(self, part: ScriptPart) -> None:
         """Follow a script as far as the library can, then judge its events like those of any run."""
@@ -126,7 +130,7 @@ class BatchRunner:
             standstill = None
             with suppress(*END_OF_RUN):
                 probe.run(cluster)
-                standstill = recover(cluster, (), runs.patience, tests_leader=rng.chance(LEADER_TEST_CHANCE))
+                standstill = recover(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
             self.result.recoveries += 1
             self.result.cluster_sizes.add(probe.members)
             runs.add_run(FinishedRun(cluster, standstill))
@@ -160,6 +164,6 @@ class BatchRunner:
                 cluster.execute_at("crash", leader)
             candidates = list(live_sets(cluster)) or [frozenset(cluster.servers)]
             live = find_blocked_set(cluster) or min((rng.one_of(candidates) for _ in range(2)), key=len)
-            standstill = recover(cluster, sorted(set(cluster.servers) - live), runs.patience, tests_leader=False)
+            standstill = recover(cluster, sorted(set(cluster.servers) - live), patience=1, tests_leader=False)
         self.result.recoveries += 1
         runs.confirm_and_add(FinishedRun(cluster, standstill))

@@ -1,21 +1,24 @@
 """Count the runs of a batch, and keep the shortest run for each fault."""
 
 import time
-from collections.abc import Callable, Hashable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.coverage.inputs import count_inputs
-from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.baseline import is_accepted
-from raftproof.adapter.findings.patterns import circumstances_of, pattern_of
-from raftproof.adapter.findings.reproductions import deviation_symptoms, reproduction_of, violation_symptom
+from raftproof.adapter.findings.ingredients import ingredients_of
+from raftproof.adapter.findings.patterns import FaultPattern, Signature
+from raftproof.adapter.findings.reproductions import ObservedFault, deviation_symptoms, faults_in, violation_symptom
 from raftproof.adapter.protocol import Adapter
-from raftproof.adapter.recovery import FULL_PATIENCE, live_sets
+from raftproof.adapter.recovery import live_sets
 from raftproof.adapter.recovery.neglects import DUTIES_OF_A_RECOVERY
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.adapter.suite.activity import statistics_of
+from raftproof.adapter.suite.parts import SuspectedStall
 from raftproof.adapter.suite.results import BatchResult, SuiteBatch
+from raftproof.adapter.suite.triage import MAX_VARIANTS
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 from raftproof.oracle.trace.validator import TraceValidator
@@ -23,13 +26,10 @@ from raftproof.oracle.trace.validator import TraceValidator
 MAX_RECOVERIES_AFTER_DEVIATION = 3
 """For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""
 
-SECOND_LOOK_CHANCE = 0.05
-"""The chance to confirm a standstill that looks known. A long run may have a known bug's ingredients by coincidence."""
+SECOND_LOOKS = 4
+"""For each known or shrunk finding, a batch keeps this many matching runs, to repeat them with fewer ingredients."""
 
 REQUESTS_PER_PROGRESS = 500
-
-MAX_SHRUNK_ALIKE = 2
-"""The most runs with one signature that are shrunk."""
 
 
 class CountingAdapter:
@@ -52,8 +52,9 @@ class RunCollector:
     """The state that all runs of a batch share.
 
     Attributes:
-        patience: The patience of recoveries. One that fails is long, so once a standstill is known, only a standstill
-            that looks new is repeated with the full patience.
+        found_by: The part of the suite that gets the credit for the faults.
+        has_violation: Whether a run has shown a violation that the baseline does not list.
+        second_looks: For each known or shrunk finding, some matching runs, each without one of its ingredients.
         after_deviations: The recoveries that test whether the deviations so far can stop the cluster.
         after_notes: Likewise, the recoveries for each neglected duty that is not promised.
         unsafe_starts: The simplest schedule and its rank, for each unsafe guard and the members with which it was
@@ -66,15 +67,15 @@ class RunCollector:
         self.result = BatchResult(batch.part)
         self.adapter = CountingAdapter(adapter, self.result, while_busy)
         self.rng = Rng(batch.seed)
-        self._known = batch.knowledge.patterns
-        self.patience = 1 if any(known.symptom.kind == "standstill" for known in self._known) else FULL_PATIENCE
+        self.found_by = str(batch.part)
+        self.second_looks: dict[FaultPattern, list[list[Schedule]]] = defaultdict(list)
         self.after_deviations: list[Schedule] = []
         self.unsafe_starts: dict[tuple[str, str, Hashable], tuple[tuple[int, int], Schedule]] = {}
         self.harmful_guards: set[str] = set()
         self.after_notes: dict[str, list[Schedule]] = {}
         self.has_violation = False
-        self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
-        """For each signature, the shortest run, and the length of its schedule."""
+        self._escalated: Counter[Symptom] = Counter()
+        self._faults: dict[Signature, list[ObservedFault]] = defaultdict(list)
 
     def is_late(self) -> bool:
         return self.batch.deadline is not None and time.time() > self.batch.deadline
@@ -84,9 +85,15 @@ class RunCollector:
         is_done = self.result.is_silent or (self.batch.fail_fast and self.has_violation)
         return self.result.cost < cost and not is_done and not self.is_late()
 
-    def describe_faults(self, found_by: str) -> None:
-        for signature, (_, run, symptom) in self._faults.items():
-            self.result.faults[signature] = reproduction_of(run, symptom, found_by)
+    def describe_faults(self) -> None:
+        self.result.faults = [fault.reproduction(self.found_by) for alike in self._faults.values() for fault in alike]
+
+    def is_new(self, fault: ObservedFault) -> bool:
+        """Return whether the baseline neither lists nor accepts a fault."""
+        kind = fault.symptom.deviation
+        return not (
+            fault.pattern.find_match(self.batch.knowledge.known) or (kind and is_accepted(kind, self.batch.accepted))
+        )
 
     def add_run(self, run: FinishedRun) -> None:
         """Collect a run that was compared with the specification, and count it as one of its part."""
@@ -98,43 +105,86 @@ class RunCollector:
     def confirm_and_add(self, run: FinishedRun) -> None:
         """Collect a run that may have taken a shortcut: a short recovery, or no comparison with the specification.
 
-        If such a run ends in a violation that may be new, it is repeated without the shortcut.
+        If such a run ends in a violation that may be new, it is repeated without the shortcut. A long recovery is
+        expensive, so the suite first gathers the stalls of all batches.
         """
         symptom = violation_symptom(run)
         if symptom is None or symptom.kind not in VIOLATIONS:
             self.add(run)
-        elif symptom.kind == "standstill" and self.patience < FULL_PATIENCE:
-            if pattern_of(run, symptom).is_explained_by(self._known) and not self.rng.chance(SECOND_LOOK_CHANCE):
-                self._add_steps(run)
-            else:
-                self.add(replay(self.adapter, run.schedule))
-        elif symptom.kind != "standstill" and not isinstance(run.cluster.validator, TraceValidator):
+        elif symptom.kind == "standstill":
+            self.add(run, is_confirmed=False)
+            if self.batch.fail_fast:
+                stalls, self.result.suspected_stalls = self.result.suspected_stalls, []
+                self.confirm_stalls(stalls)
+        elif not isinstance(run.cluster.validator, TraceValidator):
             repeated = replay(self.adapter, run.schedule)
             self.add(repeated if violation_symptom(repeated) == symptom else run)
         else:
             self.add(run)
 
-    def add(self, run: FinishedRun) -> None:
-        """Count the deviations of a run, and keep it if it is the shortest with some fault.
+    def confirm_stalls(self, stalls: Iterable[SuspectedStall]) -> None:
+        """Repeat suspected stalls with the full patience, until one of them shows a new violation."""
+        for stall in stalls:
+            if self.has_violation or self.result.is_silent or self.is_late():
+                return
+            self.found_by = stall.found_by
+            run = replay(self.adapter, stall.schedule)
+            self.add(run)
+            # A library that is only slow misses the short limit again.
+            if not (run.cluster.violation or replay(self.adapter, stall.schedule, "properties", patience=1).standstill):
+                doubt = f"a cluster stalled in {stall.found_by}, but not in a replay; is the adapter deterministic?"
+                self.result.doubts.setdefault("stall", doubt)
 
-        Runs with the same *signature* probably show the same bug, so only a few of them are shrunk.
-        """
+    def add(self, run: FinishedRun, is_confirmed: bool = True) -> None:
+        """Count the steps of a run, and keep its new faults. A stall `is_confirmed` if it had the full patience."""
         self._add_steps(run)
-        if (ending := violation_symptom(run)) is None:
-            return
-        cluster = run.cluster
-        self.has_violation |= ending.kind in VIOLATIONS
-        self.result.is_silent |= ending.rule == TIMELY_RESPONSES
-        schedule = run.schedule
-        pattern = pattern_of(run, ending)
-        if ending.kind == "safety":
-            self.harmful_guards |= pattern.guards
-        last = cluster.executed[-1].event if cluster.executed and not run.standstill else None
-        shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
-        # A run that all shrunk runs fail to explain needs a signature that none of them had.
-        is_known = pattern.is_explained_by(self._known)
-        novelty = None if is_known else sum(known.symptom == ending for known in self._known)
-        self._keep((ending, shape, pattern.guards, pattern.repeating, novelty), len(schedule.events), run, ending)
+        unsafe: set[str] = set()
+        for fault in faults_in(run):
+            symptom = fault.symptom
+            if known := fault.pattern.find_match(self.batch.knowledge.known):
+                self.result.matches[known] += 1
+                self.result.shortened_runs += symptom.kind in ("safety", "panic")
+                self._keep_for_second_look(fault, known)
+                continue
+            if symptom.deviation:
+                self._prepare_escalation(fault, unsafe)
+                if is_accepted(symptom.deviation, self.batch.accepted):
+                    continue
+                self.result.new_deviations.add(symptom.rule)
+            self._add_new(fault, is_confirmed or symptom.kind != "standstill")
+
+    def _add_new(self, fault: ObservedFault, is_confirmed: bool) -> None:
+        symptom, pattern = fault.symptom, fault.pattern
+        self.has_violation |= is_confirmed and symptom.kind in VIOLATIONS
+        self.result.is_silent |= symptom.rule == TIMELY_RESPONSES
+        if symptom.kind == "safety":
+            self.harmful_guards |= pattern.cause
+        if shrunk := pattern.find_match(self.batch.knowledge.shrunk):
+            self._keep_for_second_look(fault, shrunk)
+        elif not is_confirmed:
+            self.result.suspected_stalls.append(SuspectedStall(pattern, fault.run.schedule, self.found_by))
+        else:
+            kept: list[ObservedFault] = []
+            for candidate in sorted([*self._faults[pattern.signature], fault], key=lambda other: other.length):
+                if not candidate.pattern.find_match(shorter.pattern for shorter in kept):
+                    kept.append(candidate)
+            self._faults[pattern.signature] = kept[:MAX_VARIANTS]
+
+    def _keep_for_second_look(self, fault: ObservedFault, match: FaultPattern) -> None:
+        if len(self.second_looks[match]) < SECOND_LOOKS:
+            self.second_looks[match].append(fault.schedules_without(match.needs))
+
+    def _prepare_escalation(self, fault: ObservedFault, unsafe: set[str]) -> None:
+        """Keep the schedules that may turn a deviation into a violation. `unsafe` gathers the run's unsafe guards."""
+        cluster, rule = fault.run.cluster, fault.symptom.rule
+        self._escalated[fault.symptom] += 1
+        if self._escalated[fault.symptom] <= MAX_RECOVERIES_AFTER_DEVIATION:
+            self.after_deviations += recoveries_after(cluster, fault.length, rule)
+        if self.result.examples[rule].is_unsafe:
+            unsafe.add(rule)
+            for symptom, length in deviation_symptoms(cluster):
+                if symptom == fault.symptom:
+                    self.add_unsafe_start(rule, unsafe, cluster, length)
 
     def _add_steps(self, run: FinishedRun) -> None:
         cluster = run.cluster
@@ -146,20 +196,8 @@ class RunCollector:
         result.promises |= cluster.promises
         result.steps += cluster.validator.checked
         result.queue_steps += cluster.validator.queue_steps
+        result.deviations.update(filter(None, (symptom.deviation for symptom, _ in deviation_symptoms(cluster))))
         self._note_unpromised(cluster)
-        unsafe: set[str] = set()
-        for symptom, length in deviation_symptoms(cluster):
-            assert symptom.deviation is not None
-            result.deviations[symptom.deviation] += 1
-            if result.deviations[symptom.deviation] <= MAX_RECOVERIES_AFTER_DEVIATION:
-                self.after_deviations += recoveries_after(cluster, length, symptom.rule)
-            if not is_accepted(symptom.deviation, self.batch.baseline):
-                # An option may make a library neglect a duty by design, which must not hide a bug in the same duty.
-                has_options = symptom.rule in DUTIES and bool(cluster.setup.options.library)
-                self._keep((symptom.rule, has_options), length, run, symptom)
-            if result.examples[symptom.rule].is_unsafe:
-                unsafe.add(symptom.rule)
-                self.add_unsafe_start(symptom.rule, unsafe, cluster, length)
 
     def _note_unpromised(self, cluster: AdapterCluster) -> None:
         """Keep the first neglect of each duty that is not promised, but that a recovery may need."""
@@ -177,15 +215,11 @@ class RunCollector:
         rank = (len(unsafe), length)  # another unsafe deviation would compete for the first violation
         if key in self.unsafe_starts and self.unsafe_starts[key][0] <= rank:
             return
-        needs = circumstances_of(cluster.setup, cluster.executed[:length])
-        caused = (known for known in self._known if known.symptom.kind == "safety" and guard in known.guards)
-        if not any(known.needs <= needs and known.guards <= unsafe for known in caused):
+        needs = ingredients_of(cluster.setup, cluster.executed[:length])
+        patterns = (*self.batch.knowledge.known, *self.batch.knowledge.shrunk)
+        caused = (known for known in patterns if known.symptom.kind == "safety" and guard in known.cause)
+        if not any(known.needs <= needs and known.cause <= unsafe for known in caused):
             self.unsafe_starts[key] = rank, Schedule(cluster.setup, tuple(cluster.events[:length]))
-
-    def _keep(self, signature: Hashable, length: int, run: FinishedRun, symptom: Symptom) -> None:
-        is_new = self.batch.knowledge.shrunk[signature] < MAX_SHRUNK_ALIKE
-        if is_new and (signature not in self._faults or length < self._faults[signature][0]):
-            self._faults[signature] = (length, run, symptom)
 
 
 def recoveries_after(cluster: AdapterCluster, length: int, rule: str) -> list[Schedule]:

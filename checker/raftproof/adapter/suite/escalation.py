@@ -1,14 +1,14 @@
-"""Try to turn the deviations of a batch into violations, by continuing the runs from there.
+"""Follow up the faults of a batch. Above all, try to turn deviations into violations by continuing their runs.
 
 A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
 """
 
 from contextlib import suppress
-from itertools import cycle
+from itertools import chain, cycle, zip_longest
 from operator import itemgetter
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import EventKind
+from raftproof.adapter.protocol import EventKind, UnsupportedSetupError
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
 from raftproof.adapter.schedules.macro_steps import (
     complete,
@@ -25,8 +25,10 @@ from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.trace.guards import UNCONFIRMED_READ
 
 RECOVERY_SHARE = 0.15
-SEARCH_SHARE = 0.6
+SEARCH_SHARE = 0.4
 """Relative to a batch's budget: the requests for recoveries after deviations, and for the search after unsafe ones."""
+
+SECOND_LOOK_SHARE = 0.1
 
 MIN_RECOVERY_REQUESTS = 600
 
@@ -37,6 +39,18 @@ MAX_SEARCH_STARTS = 6
 MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 
+def take_second_looks(runs: RunCollector) -> None:
+    """Repeat runs that look like a known finding without its ingredients, which they may have by coincidence."""
+    budget = (1 + SECOND_LOOK_SHARE) * runs.result.cost
+    rarest_first = sorted(runs.second_looks.values(), key=len)
+    for schedules in filter(None, chain(*zip_longest(*rarest_first))):
+        if not runs.may_go_on(budget):
+            return
+        for schedule in schedules:
+            with suppress(UnsupportedSetupError):
+                runs.confirm_and_add(replay(runs.adapter, schedule, patience=1))
+
+
 def recover_after_deviations(runs: RunCollector) -> None:
     budget = runs.result.cost + max(MIN_RECOVERY_REQUESTS, RECOVERY_SHARE * runs.batch.requests)
     # A rare neglect is more likely to be a bug than one that is part of the library's design.
@@ -45,7 +59,7 @@ def recover_after_deviations(runs: RunCollector) -> None:
         if not runs.may_go_on(budget):
             return
         runs.result.recoveries += 1
-        runs.confirm_and_add(replay(runs.adapter, schedule, "properties", runs.patience))
+        runs.confirm_and_add(replay(runs.adapter, schedule, "properties", patience=1))
 
 
 def search_after_unsafe_deviations(runs: RunCollector) -> None:

@@ -8,8 +8,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
+from raftproof.adapter.replay import Schedule
 from raftproof.adapter.schedules import figure_8, membership, pending_writes, responses
 from raftproof.adapter.schedules.probes import Probe, probes_for
 from raftproof.adapter.schedules.scenarios import SCENARIOS, Scenario
@@ -92,17 +94,40 @@ class TapePart(NamedTuple):
         return TapeGenerator(self.capabilities, self.setup, self.members, rng)
 
 
+class ReplayPart(NamedTuple):
+    """The replays of the baseline's known findings, and of the findings that earlier runs have saved."""
+
+    def __str__(self) -> str:
+        return "the replay of a known or saved finding"
+
+
+class SuspectedStall(NamedTuple):
+    """A run whose short recovery has failed. The library may only be slow."""
+
+    pattern: FaultPattern
+    schedule: Schedule
+    found_by: str
+
+
+class ConfirmingPart(NamedTuple):
+    """Long recoveries for suspected stalls with the same symptom and cause, until one of them is a new finding."""
+
+    stalls: tuple[SuspectedStall, ...]
+
+    def __str__(self) -> str:
+        return "confirming a stall"
+
+
 class ShrinkingPart(NamedTuple):
-    """The shrinking of a run that another part has found. A schedule that is still long may exceed its budget."""
+    """The shrinking of a run that another part has found."""
 
     found: Reproduction
-    max_requests_if_long: int = 0
 
     def __str__(self) -> str:
         return "shrinking"
 
 
-SuitePart = ScriptPart | ProbePart | FeaturePart | TapePart | ShrinkingPart
+SuitePart = ScriptPart | ProbePart | FeaturePart | TapePart | ReplayPart | ConfirmingPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:

@@ -1,16 +1,15 @@
 """The input and the result of a batch. Both are plain values, because they travel between processes."""
 
 from collections import Counter
-from collections.abc import Hashable
 from dataclasses import dataclass, field, fields
 from typing import Literal, NamedTuple
 
 from raftproof.adapter.coverage.inputs import InputCounts
 from raftproof.adapter.duties.monitor import DutyCounts
-from raftproof.adapter.findings.baseline import BaselineEntry
+from raftproof.adapter.findings.baseline import AcceptedDeviation
 from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import Reproduction
-from raftproof.adapter.suite.parts import SuitePart
+from raftproof.adapter.suite.parts import SuitePart, SuspectedStall
 from raftproof.adapter.tapes.corpus import Corpus
 from raftproof.adapter.tapes.suspicions import Suspect
 from raftproof.findings.symptoms import DeviationKind
@@ -22,7 +21,7 @@ PLAYED_STEPS_PER_REQUEST = 40
 MIN_STEPS_PER_TAPE = 100
 """Writing a tape takes about as long as this many steps. That dominates if a shallow bug ends most tapes at once."""
 
-SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "like dismissed"]
+SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "unjudged"]
 
 
 class Knowledge(NamedTuple):
@@ -30,12 +29,14 @@ class Knowledge(NamedTuple):
 
     suspects: frozenset[Suspect]
     """The reduced tapes whose suspicions the oracle has confirmed."""
-    shrunk: Counter[Hashable]
-    """The number of shrunk runs for each signature."""
     guards: frozenset[str]
     """The guards that were false."""
-    patterns: frozenset[FaultPattern]
-    """The patterns of the shrunk violations."""
+    known: tuple[FaultPattern, ...]
+    """The patterns of the baseline's findings that still occur."""
+    shrunk: tuple[FaultPattern, ...]
+    """The patterns of the new findings that have been shrunk."""
+    is_rejected: bool
+    """Whether one of the new findings is a violation."""
 
 
 class SuiteBatch(NamedTuple):
@@ -46,7 +47,7 @@ class SuiteBatch(NamedTuple):
     requests: int
     knowledge: Knowledge
     corpus: Corpus | None = None
-    baseline: tuple[BaselineEntry, ...] = ()
+    accepted: tuple[AcceptedDeviation, ...] = ()
     fail_fast: bool = False
     deadline: float | None = None
 
@@ -64,9 +65,11 @@ class BatchResult:
         queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
         promises: The duties that the adapter has promised in any run.
-        faults: For each signature that is still wanted, the shortest run.
-        chosen: The signatures whose runs in `faults` have been chosen for shrinking.
-        shrunk: The result of a `ShrinkingPart`.
+        new_deviations: The guards and duties of the deviations that the baseline does not accept.
+        matches: For each known finding, the number of runs that have matched it.
+        shortened_runs: The runs that a known safety violation or panic has ended early.
+        faults: The shortest runs for each new symptom and cause.
+        shrunk: The input and the result of a `ShrinkingPart`.
         corpus: What the batch has added to its corpus.
         refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
         left_out: Why the adapter cannot follow the part.
@@ -93,9 +96,12 @@ class BatchResult:
     examples: dict[str, Deviation] = field(default_factory=dict)
     duties: DutyCounts = field(default_factory=Counter)
     promises: set[str] = field(default_factory=set)
-    faults: dict[Hashable, Reproduction] = field(default_factory=dict)
-    chosen: set[Hashable] = field(default_factory=set)
-    shrunk: Reproduction | None = None
+    new_deviations: set[str] = field(default_factory=set)
+    matches: Counter[FaultPattern] = field(default_factory=Counter)
+    shortened_runs: int = 0
+    faults: list[Reproduction] = field(default_factory=list)
+    suspected_stalls: list[SuspectedStall] = field(default_factory=list)
+    shrunk: tuple[Reproduction, Reproduction] | None = None
     corpus: Corpus | None = None
     unsupported: dict[str, str] = field(default_factory=dict)
     refused_sizes: dict[tuple[int, int], str] = field(default_factory=dict)
@@ -111,10 +117,6 @@ class BatchResult:
 
     def add(self, later: "BatchResult") -> None:
         """Add a later result of the same part. Numbers are added, and of any other values, the first is kept."""
-        for signature, found in later.faults.items():
-            if signature in self.chosen or found.length < self.faults.get(signature, found).length:
-                self.faults[signature] = found
-                self.chosen.discard(signature)
         for name in (each.name for each in fields(self)):
             own, other = getattr(self, name), getattr(later, name)
             if type(own) in (int, Counter):

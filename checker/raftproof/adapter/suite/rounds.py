@@ -7,27 +7,31 @@ ends early.
 
 import time
 from collections import Counter
-from collections.abc import Callable, Generator, Hashable, Iterator, Sequence
+from collections.abc import Callable, Generator, Hashable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import cache, partial
 from itertools import count, islice
+from pathlib import Path
 from typing import Literal, get_args
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.duties.monitor import DutyCounts
-from raftproof.adapter.findings.baseline import BaselineEntry
-from raftproof.adapter.findings.patterns import FaultPattern
+from raftproof.adapter.findings.baseline import Baseline
+from raftproof.adapter.findings.known import CheckedEntry, check_entries, patterns_of
 from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.self_check import QuestionResult, run_self_check
 from raftproof.adapter.suite.batches import BatchRunner
-from raftproof.adapter.suite.collecting import MAX_SHRUNK_ALIKE
+from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.suite.parts import (
+    ConfirmingPart,
     FeaturePart,
     ProbePart,
+    ReplayPart,
     ShrinkingPart,
     SuitePart,
     TapePart,
@@ -35,7 +39,9 @@ from raftproof.adapter.suite.parts import (
     script_parts,
     tape_parts,
 )
+from raftproof.adapter.suite.replays import EarlierFinding, replay_earlier_finding
 from raftproof.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
+from raftproof.adapter.suite.triage import FaultTriage
 from raftproof.adapter.suite.trials import doubtful_features
 from raftproof.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.engine.simulation.scheduler import Rng
@@ -51,7 +57,7 @@ Method = Literal["self-check", "scripts", "random", "ticks"]
 METHODS: tuple[Method, ...] = get_args(Method)
 
 REQUESTS = 900_000
-"""The default budget: for runs, recoveries and shrinking together. A step in a kit counts as a part of a request."""
+"""The default budget: for runs and recoveries. A step in a kit counts as a part of a request."""
 
 ROUND_REQUESTS = (30_000, 60_000, 120_000)
 """The requests of the first rounds. A small first round shows shallow bugs soon."""
@@ -67,23 +73,13 @@ TICKS_EVERY = 4
 MAX_HANGS = 3
 """A tape that hangs ends only its batch. But each costs several timeouts, so the suite ends after this many."""
 
-SHRINK_REQUESTS = 40_000
-MIN_SHRINK_REQUESTS = 10_000
-"""The limit for one schedule: by default, and with any effort. The first schedule with a symptom keeps the default
-limit as long as it is too long to read."""
+SHRINKING_SHARE = 0.3
+MIN_SHRINKING_BUDGET = 15_000
+"""Shrinking has a budget of its own, so that frequent bugs cannot end the search for rare ones."""
 
-EXPECTED_SHRINK_REQUESTS_PER_EVENT = 250
-"""A rough cost of shrinking a stall, each attempt of which needs a recovery."""
-
-MORE_SHRUNK = 6
-MAX_SHRUNK_REDISCOVERIES = 2
-SHRINKING_SHARE = 0.25
-"""After each round, MORE_SHRUNK runs with known symptoms are shrunk. Only a few of them are runs that a known bug
-explains, and none once shrinking has had its share of the budget. Shrinking beyond that share comes on top of the
-budget, so that frequent bugs cannot end the search for rare ones."""
-
-MAX_OVERSPENDING = 3
-"""At this multiple of its share, shrinking continues only with new symptoms and unexplained safety violations."""
+MIN_SHRINK_REQUESTS = 3_000
+MAX_SHRINK_REQUESTS = 40_000
+"""The limits for shrinking one schedule."""
 
 FAIL_FAST = "--fail-fast"
 
@@ -101,10 +97,11 @@ class SuitePlan:
     servers: int | None = None
     effort: float = 1.0
     methods: tuple[Method, ...] = METHODS
-    baseline: tuple[BaselineEntry, ...] = ()
+    baseline: Baseline = field(default_factory=Baseline)
     fail_fast: bool = False
     deadline: float | None = None
     corpus: SavedCorpus = field(default_factory=SavedCorpus)
+    earlier: Mapping[Path, SavedSchedule] = field(default_factory=dict)
 
 
 @cache
@@ -119,10 +116,6 @@ def run_in_worker(command: str, timeout: float, recording: CoverageRecording | N
     return BatchRunner(adapter_of_worker(command, timeout, recording), batch).run()
 
 
-def is_unexplained(found: Reproduction, patterns: frozenset[FaultPattern]) -> bool:
-    return found.symptom.kind in VIOLATIONS and not found.pattern.is_explained_by(patterns)
-
-
 class AdapterSuite:
     """Runs the suite. Its attributes are valid at any time, so also after KeyboardInterrupt.
 
@@ -131,6 +124,8 @@ class AdapterSuite:
         results: The results of the finished batches, in the order of the plan. After each round, those of the probes
             and of each kind of tapes are added up, so that a long run needs no more memory than a short one.
         restored_features: The number of features in the corpus from which the suite has continued.
+        entries: The known findings of the baseline that have been replayed.
+        earlier: The findings of earlier runs that have been replayed.
         early_end: Why the suite has ended before its budget was spent.
     """
 
@@ -155,36 +150,19 @@ class AdapterSuite:
             tape for tape in plan.corpus.tapes if not any(each(tape.setup(plan.setup)) for each in suits.values())
         ]
         self.restored_features = sum(len(corpus.tapes) for corpus in self._corpora.values())
-        self._shrunk: Counter[Hashable] = Counter()
-        """The number of shrunk runs for each signature, and for each symptom."""
-
-    @property
-    def reproductions(self) -> list[Reproduction]:
-        """The shrunk schedules, and the shortest run for each symptom that has none."""
-        shrunk = [result.shrunk for result in self.results if result.shrunk]
-        others = sorted(
-            (each for result in self.results for each in result.faults.values()), key=lambda each: -each.length
-        )
-        by_symptom = {each.symptom.broad: each for each in others}
-        for each in shrunk:
-            by_symptom.pop(each.symptom.broad, None)
-        has_answer = self.early_end == FAIL_FAST and any(each.symptom.kind in VIOLATIONS for each in shrunk)
-        return shrunk if has_answer else [*shrunk, *by_symptom.values()]
-
-    @property
-    def _patterns(self) -> frozenset[FaultPattern]:
-        shrunk = (result.shrunk for result in self.results if result.shrunk)
-        return frozenset(found.pattern for found in shrunk if found.symptom.kind in VIOLATIONS and found.is_repeated)
-
-    @property
-    def _shrinking_cost(self) -> int:
-        return sum(result.requests for result in self.results if result.shrunk)
+        self.entries: list[CheckedEntry] = []
+        self.earlier: list[EarlierFinding] = []
+        self.triage = FaultTriage()
 
     @property
     def _spent(self) -> float:
         """The part of the budget that has been used, in requests."""
-        on_top = max(0, self._shrinking_cost - SHRINKING_SHARE * REQUESTS * self.plan.effort)
-        return sum(result.cost for result in self.results) - on_top
+        return sum(result.cost for result in self.results if not isinstance(result.part, ShrinkingPart | ReplayPart))
+
+    @property
+    def _left_for_shrinking(self) -> int:
+        budget = max(MIN_SHRINKING_BUDGET, SHRINKING_SHARE * REQUESTS * self.plan.effort)
+        return round(budget - sum(result.cost for result in self.results if isinstance(result.part, ShrinkingPart)))
 
     @property
     def corpus(self) -> SavedCorpus:
@@ -192,52 +170,96 @@ class AdapterSuite:
         return to_saved(self._corpora.values(), self.plan.corpus.runs + 1, self._unused_tapes)
 
     def findings(self) -> list[Finding[Reproduction]]:
-        """Return the findings so far, without the deviations that the baseline accepts."""
-        return merge_findings(self.reproductions)
+        """Return the findings so far, without those that the baseline accepts."""
+        shrunk = self.triage.shrunk
+        has_answer = self.early_end == FAIL_FAST and any(found.symptom.kind in VIOLATIONS for found in shrunk)
+        return merge_findings(shrunk if has_answer else self.triage.reproductions)
 
     def run(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None = None) -> None:
         """`checkpoint` gets the corpus after each round of tapes."""
         try:
-            if "self-check" in self.plan.methods:
-                self._progress(SuiteProgress("testing the adapter"))
-                has_spares = "change" in self.capabilities.can
-                for answer in run_self_check(self._adapter, self.plan.setup, has_spares):
-                    self.questions.append(answer)
-                    if answer.answer == "no":
-                        self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
-                    if self.plan.deadline is not None and time.time() > self.plan.deadline:
-                        self.early_end = OUT_OF_TIME
-                        return
-            for parts in self._rounds():
-                self._run_round(tasks, parts)
-                if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
-                    checkpoint(self.corpus)
-                self._shrink_faults(tasks)
-                if self.early_end:
-                    return
+            if self.plan.baseline.known or self.plan.earlier:
+                self._replay_findings()
+            if "self-check" in self.plan.methods and not self.early_end:
+                self._check_adapter()
+            self._search(tasks, checkpoint)
+            self._shrink_last_faults(tasks)
         except NoResponseError as error:
             self.early_end = str(error)
         except KeyboardInterrupt:
             self.early_end = "interrupted"
 
-    def _shrink_faults(self, tasks: Tasks) -> None:
-        """Shrink the new faults, and then the violations that were found by continuing a shrunk deviation."""
-        requests = max(MIN_SHRINK_REQUESTS, round(SHRINK_REQUESTS * min(1, self.plan.effort)))
-        while self.early_end in ("", FAIL_FAST):
-            first = len(self.results)
-            self._run_round(tasks, [(part, requests) for part in self._shrinking()])
-            found = [fault for result in self.results[first:] for fault in result.faults.values()]
-            # Of two bugs with one signature, only one was shrunk, and no further round may follow.
-            found += (fault for _, fault in self._waiting_faults() if fault.symptom.kind == "safety")
-            if len(self.results) == first or not any(is_unexplained(fault, self._patterns) for fault in found):
+    def _replay_findings(self) -> None:
+        """Find out which known findings still occur, and whether those of earlier runs are fixed."""
+        self._progress(SuiteProgress("replaying known and saved findings"))
+        replayed = list(check_entries(self._adapter, self.plan.baseline.known))
+        self.entries = [checked for checked, _ in replayed]
+        runs = RunCollector(self._adapter, self._batch(ReplayPart(), seed=0, requests=0))
+        self.results.append(runs.result)
+        try:
+            for run in filter(None, (run for _, run in replayed)):
+                runs.add(run)
+            runs.result.matches.clear()
+            runs.result.shortened_runs = 0
+            for path, saved in self.plan.earlier.items():
+                if not (runs.is_late() or runs.result.is_silent):
+                    self.earlier.append(replay_earlier_finding(runs, path, saved))
+        finally:
+            self.triage.shrunk += filter(None, (earlier.reproduction for earlier in self.earlier))
+            runs.describe_faults()
+            self._report(runs.result)
+            self.triage.take_faults(runs.result)
+
+    def _check_adapter(self) -> None:
+        self._progress(SuiteProgress("testing the adapter"))
+        has_spares = "change" in self.capabilities.can
+        for answer in run_self_check(self._adapter, self.plan.setup, has_spares):
+            self.questions.append(answer)
+            if answer.answer == "no":
+                self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
+            if self.plan.deadline is not None and time.time() > self.plan.deadline:
+                self.early_end = OUT_OF_TIME
                 return
 
-    def _waiting_faults(self) -> Iterator[tuple[Hashable, Reproduction]]:
-        """Yield the runs that may still be shrunk, with their signatures."""
-        for result in self.results:
-            for signature, found in result.faults.items():
-                if signature not in result.chosen and self._shrunk[signature] < MAX_SHRUNK_ALIKE:
-                    yield signature, found
+    def _search(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None) -> None:
+        for parts in self._rounds():
+            if self.early_end:
+                return
+            self._run_round(tasks, parts)
+            if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
+                checkpoint(self.corpus)
+            if not self.early_end:
+                self._run_round(tasks, [(part, 0) for part in self.triage.take_stalls_to_confirm()])
+            self._shrink_waiting_faults(tasks, self._left_for_shrinking // 3)  # later rounds find the rare bugs
+
+    # Shrinking
+
+    def _shrink_waiting_faults(self, tasks: Tasks, requests: int) -> bool:
+        """Shrink as many waiting faults as some requests pay for, and return whether there were any."""
+        chosen = [] if self.early_end else self.triage.choose_for_shrinking(requests // MIN_SHRINK_REQUESTS)
+        self._shrink(tasks, chosen, requests)
+        return bool(chosen)
+
+    def _shrink_last_faults(self, tasks: Tasks) -> None:
+        """Spend the rest of the budget on the faults that still wait, and on the main schedules of the findings."""
+        while self._shrink_waiting_faults(tasks, self._left_for_shrinking // 2):
+            pass
+        if self.early_end == FAIL_FAST:
+            self._shrink(tasks, self.triage.choose_for_shrinking(1, only_violations=True), MAX_SHRINK_REQUESTS)
+            return
+        tried: list[Reproduction] = []
+        while not self.early_end and (left := self._left_for_shrinking) > 0:
+            mains = (finding.main for finding in self.findings())
+            long = [found for found in mains if found.is_repeated and not found.is_minimal and found not in tried]
+            if not long:
+                return
+            chosen = long[: max(1, left // MIN_SHRINK_REQUESTS)]
+            tried += chosen
+            self._shrink(tasks, chosen, left)
+
+    def _shrink(self, tasks: Tasks, faults: Sequence[Reproduction], requests: int) -> None:
+        parts = [(ShrinkingPart(found), min(MAX_SHRINK_REQUESTS, requests // len(faults))) for found in faults]
+        self._run_round(tasks, parts)
 
     # The plan
 
@@ -275,62 +297,23 @@ class AdapterSuite:
         for number in range(batches if parts else 0):
             yield parts[-1 if number % TICKS_EVERY == 1 else 0], max(1, round(requests / batches))
 
-    def _shrinking(self) -> Iterator[ShrinkingPart]:
-        """Choose the runs to shrink: the shortest for each new symptom, then those that no known bug explains."""
-        patterns = self._patterns
-        faults = [(key, found, not is_unexplained(found, patterns)) for key, found in self._waiting_faults()]
-        faults.sort(key=lambda fault: fault[1].length)
-        if self.early_end:
-            faults = [fault for fault in faults if fault[1].symptom.kind in VIOLATIONS][:1]
-        share = SHRINKING_SHARE * REQUESTS * self.plan.effort
-        overspent = self._shrinking_cost / share
-        more = 0
-        chosen: list[FaultPattern] = []
-
-        def rank(fault: tuple[Hashable, Reproduction, bool]) -> tuple[float, ...]:
-            _, found, is_explained = fault
-            alike = self._shrunk[found.symptom.broad]
-            likeness = found.pattern.likeness_to([*patterns, *chosen])
-            return alike > 0, is_explained, found.symptom.kind != "safety", likeness, alike
-
-        while faults:
-            signature, found, is_explained = min(faults, key=rank)
-            faults = [fault for fault in faults if fault[0] != signature]
-            is_new = not self._shrunk[found.symptom.broad]
-            if not is_new:
-                more += 1
-                is_urgent = not is_explained and (found.symptom.kind == "safety" or overspent < MAX_OVERSPENDING)
-                if more > (MAX_SHRUNK_REDISCOVERIES if is_explained else MORE_SHRUNK) or (
-                    overspent >= 1 and not is_urgent
-                ):
-                    return
-            if found.symptom.kind == "standstill":  # a small effort has only one round, so count the cost in advance
-                overspent += min(MIN_SHRINK_REQUESTS, EXPECTED_SHRINK_REQUESTS_PER_EVENT * found.length) / share
-            chosen.append(found.pattern)
-            self._shrunk.update([signature, found.symptom.broad])
-            for result in self.results:
-                if result.faults.get(signature) is found:
-                    result.chosen.add(signature)
-            yield ShrinkingPart(found, SHRINK_REQUESTS if is_new else 0)
-
     # One round
 
-    def _run_round(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
+    def _batch(self, part: SuitePart, seed: int, requests: int) -> SuiteBatch:
         plan = self.plan
         knowledge = Knowledge(
             suspects=frozenset(suspect for result in self.results for suspect in result.suspects),
-            shrunk=self._shrunk.copy(),
             guards=frozenset(guard for result in self.results for guard in result.examples),
-            patterns=self._patterns,
+            known=tuple(patterns_of(self.entries)),
+            shrunk=self.triage.shrunk_patterns,
+            is_rejected=any(found.symptom.kind in VIOLATIONS for found in self.triage.reproductions),
         )
-        seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
-        corpora = self._corpora
-        batches = [
-            SuiteBatch(
-                part, seed, requests, knowledge, corpora.get(str(part)), plan.baseline, plan.fail_fast, plan.deadline
-            )
-            for (part, requests), seed in zip(parts, seeds, strict=False)
-        ]
+        corpus = self._corpora.get(str(part))
+        return SuiteBatch(part, seed, requests, knowledge, corpus, plan.baseline.accept, plan.fail_fast, plan.deadline)
+
+    def _run_round(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
+        seeds = (seed_of_walk(self.plan.setup.seed, position) for position in self._positions)
+        batches = [self._batch(part, seed, requests) for (part, requests), seed in zip(parts, seeds, strict=False)]
         earlier = list(self.results)
         finished: dict[int, BatchResult] = {}
         try:
@@ -345,13 +328,14 @@ class AdapterSuite:
             self._add_up(len(earlier))
 
     def _add_up(self, first: int) -> None:
-        """Merge the results from a position on into the corpora, and into earlier results of the same part."""
+        """Merge the results from a position on into the triage, the corpora, and earlier results of their part."""
         kept = self.results[:first]
         for result in self.results[first:]:
+            self.triage.take_faults(result)
             if result.corpus is not None:
                 self._corpora[str(result.part)].merge(result.corpus)
                 result.corpus = None
-            is_repeated = isinstance(result.part, TapePart | ProbePart)
+            is_repeated = isinstance(result.part, TapePart | ProbePart | ConfirmingPart | ShrinkingPart)
             earlier = next((each for each in kept if is_repeated and str(each.part) == str(result.part)), None)
             if earlier is None:
                 kept.append(result)
@@ -393,7 +377,7 @@ class AdapterSuite:
 
     def _report(self, result: BatchResult) -> None:
         """Announce new findings, and decide whether the suite must end."""
-        findings = self.findings() if result.faults else []
+        findings = merge_findings([*self.triage.reproductions, *result.faults]) if result.faults else []
         for finding in findings:
             if finding.main.symptom.broad not in self._announced:
                 self._announced.add(finding.main.symptom.broad)

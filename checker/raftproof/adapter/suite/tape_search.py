@@ -5,14 +5,17 @@ seen yet, because only the oracle notices a false guard or a neglected duty.
 """
 
 import math
+from collections import defaultdict
 from collections.abc import Iterable
 from contextlib import suppress
 
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.findings.reproductions import ObservedFault, faults_in
 from raftproof.adapter.protocol import UnsupportedSetupError
 from raftproof.adapter.recovery import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
-from raftproof.adapter.replay import END_OF_RUN, FinishedRun, replay
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
 from raftproof.adapter.suite.collecting import RunCollector
+from raftproof.adapter.suite.escalation import SEARCH_SHARE
 from raftproof.adapter.suite.parts import TapePart
 from raftproof.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.adapter.tapes.corpus import Corpus
@@ -32,11 +35,10 @@ JUDGED_SHARE = 0.2
 
 JUDGING_CANDIDATES = 6
 
-SECOND_LOOK_SHARE = 0.08
-"""The share of the budget for suspicious tapes that a known bug may explain."""
-
-SUSPICION_SHARE = 0.5
-"""The share of the budget for all suspicious tapes, once the library is known to be faulty."""
+SUSPICION_SHARE = 0.4
+FAMILIAR_SHARE = 0.2
+"""The shares of the budget for all suspicious tapes, and for those with one suspicion that resemble a confirmed tape.
+Until the library is rejected, the oracle judges every tape that resembles none."""
 
 RARE_HITS = 10
 """A state that tapes have reached this often gets a recovery of its own half of the time."""
@@ -45,9 +47,6 @@ EXAGGERATIONS = 40
 EXAGGERATION_SHARE = 0.2
 """A slow recovery is often just short of a stall. So the first one in a batch gets this many variants, within this
 share of the budget."""
-
-MAX_DISMISSALS = 3
-"""A batch does not judge a tape that resembles this many false alarms."""
 
 
 class TapeSearch:
@@ -67,19 +66,23 @@ class TapeSearch:
         self._waiting: list[tuple[Tape, PlayedTape]] = []
         """The suspicious tapes that have not been followed up yet."""
         self._raised = {suspect.suspicion for suspect in self._suspects}
-        self._false_alarms: list[Suspect] = []
+        self._slow_tape: Tape | None = None
         self._judging_cost = 0.0
-        self._suspicion_cost = 0.0
+        self._suspicion_costs: dict[str, float] = defaultdict(float)
 
     def run(self) -> None:
         try:
-            while self._generator.sizes and self._runs.may_go_on(self._runs.batch.requests):
+            while self._generator.sizes and self._runs.may_go_on(self._budget()):
                 if self._kit is None:
                     self._play_under_oracle()
                 else:
                     self._play_in_kit(self._kit)
         finally:
             self._result.corpus = self._corpus.news_since(self._earlier_corpus)
+
+    def _budget(self) -> float:
+        """Return the requests for tapes. The search after unsafe deviations gets its share of the same batch."""
+        return self._runs.batch.requests * (1 - SEARCH_SHARE if self._runs.unsafe_starts else 1)
 
     def _write(self) -> tuple[Tape, int]:
         is_young = len(self._corpus.tapes) < MIN_FEATURES
@@ -89,7 +92,7 @@ class TapeSearch:
         self._result.played_steps += steps
 
     def _judge(self, tape: Tape) -> tuple[bool, list[Sighting]]:
-        """Play a tape under the oracle. Return whether the run has failed, and its features if it has not."""
+        """Play a tape under the oracle. Return whether a step has failed, and the features of a good run."""
         runs = self._runs
         size = len(tape.setup.members), len(tape.setup.spares)
         try:
@@ -104,11 +107,12 @@ class TapeSearch:
             down = play_with_features(cluster, tape, sightings)
             if down is not None and cluster.violation is None:
                 self._result.recoveries += 1
-                standstill = recover(cluster, down, runs.patience, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
+                standstill = recover(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
         self._result.cluster_sizes.add(len(tape.setup.members))
         runs.add_run(FinishedRun(cluster, standstill))
         # The continuations of a tape that shows a bug would mostly show the same bug.
-        return cluster.violation is not None, [] if cluster.violation else list(sightings.values())
+        has_failed = cluster.violation is not None and standstill is None
+        return has_failed, [] if cluster.violation else list(sightings.values())
 
     def _play_under_oracle(self) -> None:
         """Play one tape. Few tapes end in a rare state, so also test the recovery from its rarest state."""
@@ -129,7 +133,11 @@ class TapeSearch:
         for (tape, since), played in zip(written, self._play(kit, [tape for tape, _ in written]), strict=False):
             if not played.suspicion:
                 self._corpus.add(tape, played.features, since)
+        had_slow_tape = self._slow_tape is not None
         self._follow_up_all(kit)
+        if self._slow_tape and not had_slow_tape:
+            self._exaggerate(kit, self._slow_tape)
+            self._follow_up_all(kit)
         while self._judging_cost <= JUDGED_SHARE * min(result.cost, budget) and self._may_judge():
             cost = result.cost
             tape = self._choose_for_oracle(kit) or self._write()[0]
@@ -175,34 +183,39 @@ class TapeSearch:
             cost = self._result.cost
             if self._waiting:
                 self._waiting.sort(key=lambda each: each[0].length)
-                self._follow_up(kit, *self._waiting.pop(0))
+                tape, played = self._waiting.pop(0)
+                suspicion = played.suspicion
+                self._raised.add(suspicion)
+                if self._is_worth_judging(tape, suspicion):
+                    self._follow_up(kit, tape, played)
             else:
+                suspicion = kit.failures[0].suspicion
                 self._trace_failure(kit.failures.pop(0))
-            self._suspicion_cost += self._result.cost - cost
+            self._suspicion_costs[suspicion] += self._result.cost - cost
+
+    def _is_worth_judging(self, tape: Tape, suspicion: str) -> bool:
+        runs, costs = self._runs, self._suspicion_costs
+        is_spent = sum(costs.values()) > SUSPICION_SHARE * runs.batch.requests
+        if suspect_of(tape, suspicion).is_explained_by(self._suspects):
+            is_worth = not is_spent and costs[suspicion] <= FAMILIAR_SHARE * runs.batch.requests
+        else:
+            is_worth = not (is_spent and (runs.has_violation or runs.batch.knowledge.is_rejected))
+        self._result.suspicions["unjudged"] += not is_worth
+        return is_worth and runs.may_go_on(math.inf)
 
     def _follow_up(self, kit: KitPlayer, tape: Tape, played: PlayedTape) -> None:
-        """Decide whether a suspicious tape is worth the oracle's time, and if so, reduce it and have it judged."""
-        runs, suspect = self._runs, suspect_of(tape, played.suspicion)
-        self._raised.add(played.suspicion)
-        is_faulty = runs.has_violation or runs.batch.knowledge.patterns
-        share = SECOND_LOOK_SHARE if suspect.is_explained_by(self._suspects) else SUSPICION_SHARE
-        is_spent = self._suspicion_cost > share * runs.batch.requests or not runs.may_go_on(math.inf)
-        if (is_faulty and is_spent) or self._result.is_silent:
-            return
-        if sum(map(suspect.resembles, self._false_alarms)) >= MAX_DISMISSALS:
-            self._result.suspicions["like dismissed"] += 1
-            return
-        [repeated] = kit.play([tape], FULL_PATIENCE)
-        if repeated.has_no_response:
-            return  # `kit.failures` has it
-        if repeated.suspicion:
-            self._reduce_and_confirm(kit, tape, played.suspicion)
-        elif played.down is not None:
-            self._result.suspicions["only slow"] += 1
-            if self._result.suspicions["only slow"] == 1:
-                self._exaggerate(kit, tape)
-        else:
+        """Have the oracle judge a suspicious tape as it is, because reducing it might lead to another bug."""
+        [repeated] = kit.play([tape], FULL_PATIENCE, with_events=True)
+        if played.down is None and repeated.suspicion != played.suspicion:
             self._doubt(played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}')
+        elif not repeated.suspicion:
+            self._result.suspicions["only slow"] += 1
+            self._slow_tape = self._slow_tape or tape
+        if repeated.suspicion and not repeated.has_no_response:  # otherwise, `kit.failures` has it
+            fault = self._confirm(tape, repeated)
+            self._result.suspicions["confirmed" if fault else "dismissed"] += 1
+            if fault:
+                self._reduce(kit, tape, played.suspicion, fault)
 
     def _exaggerate(self, kit: KitPlayer, tape: Tape) -> None:
         budget = self._result.cost + EXAGGERATION_SHARE * self._runs.batch.requests
@@ -210,52 +223,54 @@ class TapeSearch:
             if self._runs.may_go_on(budget):
                 self._play(kit, [self._generator.exaggerate(tape)])
 
-    def _reduce_and_confirm(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
+    def _reduce(self, kit: KitPlayer, tape: Tape, suspicion: str, fault: ObservedFault) -> None:
+        """Find out which ingredients a confirmed tape needs. For a new fault, the kit also shrinks the tape."""
+        knowledge = self._runs.batch.knowledge
         reducer = TapeReducer(kit, tape, suspicion)
         reduced = reducer.reduce_ingredients()
-        if suspect_of(reduced, suspicion) not in self._suspects:
+        is_new = not fault.pattern.find_match([*knowledge.known, *knowledge.shrunk])
+        if is_new:
             reduced = reducer.reduce_fully()
         self._note_suspicious(each for other, each in reducer.by_products.items() if other not in self._raised)
-        if suspect_of(reduced, suspicion) in self._suspects:
-            return
-        # The reduction may have turned a stall into a recovery that is only slow.
-        confirmed = next((each for each in dict.fromkeys((reduced, tape)) if self._confirm(kit, each)), None)
-        self._note_verdict(suspect_of(confirmed or reduced, suspicion), confirmed is not None)
+        if is_new or not suspect_of(reduced, suspicion).is_explained_by(self._suspects):
+            # The reduction may have turned a stall into a recovery that is only slow.
+            [played] = kit.play([reduced], FULL_PATIENCE, with_events=True)
+            is_confirmed = played.suspicion and not played.has_no_response and self._confirm(reduced, played)
+            self._note_suspect(suspect_of(reduced if is_confirmed else tape, suspicion))
 
-    def _confirm(self, kit: KitPlayer, tape: Tape) -> bool:
-        """Replay the events of a suspicious tape under the oracle, and return whether they violate a property."""
-        [played] = kit.play([tape], FULL_PATIENCE, with_events=True)
-        if not played.suspicion or played.has_no_response:
-            return False
-        run = replay(self._runs.adapter, played.schedule(tape), patience=self._runs.patience)
+    def _confirm(self, tape: Tape, played: PlayedTape) -> ObservedFault | None:
+        """Replay the events of a suspicious tape under the oracle, and return the violation that ends the run."""
+        schedule = played.schedule(tape)
+        run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
         self._result.recoveries += played.down is not None
         self._runs.add_run(run)
-        if played.is_panic and run.cluster.violation is None:  # a monitor may be wrong, but a panic has happened
+        if run.cluster.violation is not None:
+            return next(faults_in(run))
+        # A monitor may be wrong, but only the whole run can show that. And a panic has happened in any case.
+        if played.is_panic or impossible_events(schedule, run) or run.cluster.abandoned_because:
             self._doubt(played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests')
-        return run.cluster.violation is not None
+        return None
 
     def _trace_failure(self, failure: PlayFailure) -> None:
         """Judge a tape that has ended or blocked the adapter. The kit cannot report its events, so Python plays it."""
         suspicion, error, tape = failure
         if tape is None:
             self._doubt(suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}")
-        elif suspicion == HANG or not suspect_of(tape, suspicion).is_explained_by(self._suspects):
+        elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
             has_failed, _ = self._judge(tape)
-            self._note_verdict(suspect_of(tape, suspicion), has_failed)
-            if not has_failed:
+            self._result.suspicions["confirmed" if has_failed else "dismissed"] += 1
+            if has_failed:
+                self._note_suspect(suspect_of(tape, suspicion))
+            else:
                 text = f"{suspicion} when it plays {described(tape)}, but not with single requests: {error}"
                 self._doubt(suspicion, text)
         if suspicion == HANG:
             self._result.hangs += 1
             self._result.is_silent = True
 
-    def _note_verdict(self, suspect: Suspect, is_confirmed: bool) -> None:
-        self._result.suspicions["confirmed" if is_confirmed else "dismissed"] += 1
-        if is_confirmed:
-            self._result.suspects.add(suspect)
-            self._suspects.add(suspect)
-        else:
-            self._false_alarms.append(suspect)
+    def _note_suspect(self, suspect: Suspect) -> None:
+        self._result.suspects.add(suspect)
+        self._suspects.add(suspect)
 
     def _doubt(self, suspicion: str, text: str) -> None:
         """Keep the run from being accepted, because something went wrong that no schedule shows."""

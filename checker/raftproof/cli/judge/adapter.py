@@ -7,8 +7,8 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.adapter.api import judge_adapter, replay_schedule
-from raftproof.adapter.findings.baseline import extend_baseline, read_baseline
+from raftproof.adapter.api import judge_adapter, replay_schedule, write_baseline
+from raftproof.adapter.findings.baseline import read_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.suite.rounds import METHODS
 from raftproof.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
@@ -53,19 +53,20 @@ SERVERS = SUITE.option("N", "Test only clusters that start with N servers. [defa
 SEED = SUITE.option("N", "The random seed. With the same seed and saved corpus, raftproof sends the same requests.")
 BASELINE = JUDGING.option(
     "FILE",
-    "Accept the known deviations from the specification that this file lists. Create the file with --write-baseline. "
-    "Property violations are never accepted.",
+    "Fail only for new findings, and not for the known ones that FILE lists; see `raftproof docs guides/baseline`.",
 )
 WRITE_BASELINE = JUDGING.option(
     "FILE",
-    "Add this run's deviations from the specification to FILE. Review the file, and then pass it to --baseline.",
+    "Add this run's findings to FILE. Review the file, and then pass it to --baseline.",
     "--write-baseline",
 )
 PRINT_PROMISES = JUDGING.flag(
     "Print the duties that the library has always met, to paste into the adapter's promises.", "--print-promises"
 )
 SAVE = o.OUTPUT.option(
-    "DIR", "Save an HTML report here, a file to replay each finding, and a corpus from which the next run continues."
+    "DIR",
+    "Save an HTML report here, and a file for each finding. The next run with this folder first replays these "
+    "findings, and then continues the search.",
 )
 COVERAGE = o.OUTPUT.option(
     "PACKAGE",
@@ -123,7 +124,7 @@ def adapter(
     files.
 
     Exit codes:
-      0  accept
+      0  accept: there is no finding, or none that is new to the baseline
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: Ctrl-C, a limit, a failed self-check, or a requested test that could not run
@@ -154,6 +155,7 @@ def adapter(
                 baseline=baseline,
                 allow=allow or (),
                 coverage=coverage or (),
+                earlier=save,
                 fail_fast=fail_fast,
                 max_seconds=max_seconds,
                 timeout=timeout,
@@ -162,7 +164,13 @@ def adapter(
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
                 **(corpus_arguments(save / CORPUS_NAME) if save else {}),
             )
-    return finish(judgement, save, json, junit, verbose, new_baseline, print_promises)
+    write_reports(judgement, save, json, junit, verbose)
+    if new_baseline:
+        print_text(extend_baseline(program, judgement, new_baseline, timeout), json)
+    if print_promises:
+        print_text(promises_text(judgement), json)
+    is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
+    return USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
 
 
 def corpus_arguments(path: Path) -> dict[str, Any]:
@@ -179,26 +187,23 @@ def prepare_outputs(
     f.keep_findings_on_sigterm()
 
 
-def finish(
-    judgement: AdapterJudgement,
-    save: Path | None,
-    json: str | None,
-    junit: Path | None,
-    verbose: bool,
-    baseline: Path | None,
-    print_promises: bool,
-) -> int:
-    """Write the reports, the corpus and the baseline. Return the exit code."""
+def write_reports(
+    judgement: AdapterJudgement, save: Path | None, json: str | None, junit: Path | None, verbose: bool
+) -> None:
     f.print_reports(adapter_report(judgement), save, json, junit, verbose)
     if save and judgement.corpus:
         write_corpus(judgement.corpus, save / CORPUS_NAME)
-    if baseline:
-        added = extend_baseline(baseline, judgement.deviation_counts)
-        print_text(f"{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
-    if print_promises:
-        print_text(promises_text(judgement), json)
-    is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
-    return USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
+
+
+def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeout: float) -> str:
+    """Add the findings to a baseline, and return what to tell the user."""
+    with status_on_stderr("judge adapter") as status:
+        status.show("shrinking the schedules for the baseline")
+        added = write_baseline(program, judgement, file, timeout=timeout)
+    text = f"{file} has {counted(added, 'new entry', 'new entries')} to review."
+    if any(finding.kind == "adapter" or not finding.main.is_repeated for finding in judgement.findings):
+        text += " It cannot list a fault of the adapter, or a finding that does not repeat."
+    return text
 
 
 def adapter_command(command: str | None, rules: str | None) -> str:

@@ -27,6 +27,7 @@ from raftproof.report.findings.content import (
     statistics_remark,
 )
 from raftproof.report.findings.duties import duty_details, duty_sections, duty_summary, times_neglected
+from raftproof.report.findings.known import difference_from_entries, entry_details, entry_tests, known_sections
 from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.report.junit import JunitCase
 from raftproof.report.narration.schedules import narrate_schedule
@@ -45,6 +46,7 @@ FIRED_TIMERS = (
 def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
     details = {
         "command": judgement.command,
+        "known_findings": list(map(entry_details, judgement.entries)),
         "questions": judgement.questions,
         "sampled": [part._asdict() for part in judgement.sampled],
         "played_by_the_adapter": judgement.played._asdict(),
@@ -64,7 +66,9 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         sections=list(coverage_sections(judgement)),
         overview=list(overview_sentences(judgement)),
         self_check=(self_check_summary(judgement), list(adapter_facts(judgement))) if judgement.questions else None,
-        checks=list(checks_of(judgement)),
+        notes=list(known_sections(judgement)),
+        obsolete_files=judgement.obsolete_files,
+        checks=[*entry_tests(judgement), *checks_of(judgement)],
         details=details,
     )
 
@@ -86,6 +90,7 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
             "servers": saved.servers,
             "down": saved.down,
             "events": saved.events,
+            "obstacle": found.obstacle or None,
             "turning_point": found.turning_point,
             "traceback": found.traceback,
         },
@@ -126,8 +131,10 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
         yield from deviation_facts(found, judgement)
     else:
         yield from cause_facts(found)
-        if found.needs:
-            yield ReportRow("involves", listed(found.needs))
+    if found.needs and (found.symptom.kind != "deviation" or judgement.entries):
+        yield ReportRow("involves", listed(found.needs))
+    if difference := difference_from_entries(found, judgement):
+        yield ReportRow("new", difference)
     if found.symptom.kind == "standstill":
         yield ReportRow("time", OWN_TIMERS if found.has_ticks else FIRED_TIMERS)
     setup = found.saved.schedule.setup
@@ -136,6 +143,8 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     shrunk = "; not shrunk" if found.original_length is None and found.found_by != REPLAY else ""
     if (found.original_length or 0) > found.length:
         shrunk = f"; shrunk from {found.original_length:,} requests"
+    if shrunk and not found.is_minimal:
+        shrunk += "; a larger --effort shrinks more"
     yield ReportRow("found by", found.found_by + shrunk)
     if not found.is_repeated:
         yield ReportRow("warning", "a replay did not reproduce this; is the adapter deterministic?")
@@ -145,6 +154,8 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
     is_safety = found.symptom.kind == "safety"
     if found.traceback:
         yield ReportRow("raised", origin_text(found.traceback))
+    if found.obstacle:
+        yield ReportRow("obstacle", found.obstacle)
     if step := found.turning_point:
         yield ReportRow("trigger", f"step {step}. If the faults end before it, the cluster does not stall.")
     for step, deviation in found.causes:
@@ -172,7 +183,7 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
     counts = {
         kind: count
         for kind, count in judgement.deviation_counts.items()
-        if kind.guard == guard and not is_accepted(kind, judgement.baseline)
+        if kind.guard == guard and not is_accepted(kind, judgement.accepted)
     }
     places = [kind.place for kind in sorted(counts, key=lambda kind: -counts[kind])]
     if len(places) > MAX_SHOWN_KINDS:
@@ -208,8 +219,6 @@ def is_guard(found: Reproduction) -> bool:
 
 def variant_text(found: Reproduction) -> str:
     needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
-    if found.repeating:
-        needs += f"; {listed(sorted(found.repeating))} repeat"
     return f"{found.title}{needs} ({counted(len(found.saved.steps), 'step')})"
 
 
@@ -253,7 +262,8 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
     yield from duty_summary(judgement)
-    if accepted := [deviation.guard for deviation in judgement.deviations if deviation.is_allowed]:
+    allowed = {entry.guard for entry in judgement.accepted}
+    if accepted := [each.guard for each in judgement.deviations if each.is_allowed and each.guard in allowed]:
         yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
     if judgement.code_coverage is not None:
         yield unseen_code_summary(judgement.code_coverage)
@@ -287,7 +297,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
         yield CoverageSection("Pending writes", [ReportRow(label, text) for label, text in rows])
     yield from duty_sections(judgement)
-    if judgement.baseline:
+    if judgement.accepted:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
     yield from unseen_input_sections(judgement.unseen_inputs)
     if judgement.code_coverage is not None:
@@ -296,7 +306,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
 
 
 def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
-    for entry in judgement.baseline:
+    for entry in judgement.accepted:
         count = sum(count for kind, count in judgement.deviation_counts.items() if entry.accepts(kind))
         term = None if entry.message_term in (None, "none") else f"{entry.message_term} term"
         place = ", ".join(filter(None, (entry.role, entry.input, term)))

@@ -21,8 +21,6 @@ PAGE_NAME = "report.html"
 MAX_NAMED_PARTS = 4
 MAX_BRIEF_REASON_LENGTH = 26
 
-SCHEDULE_NAME = re.compile(r"finding-\d+[a-z]?-[a-z0-9-]+\.json")
-
 
 class ReportRow(NamedTuple):
     """A row of a report."""
@@ -134,6 +132,8 @@ class FindingsReport:
         command: The command line that has given it, without options.
         overview: A few sentences that replace the `sections` in a brief report.
         self_check: A sentence on the self-check, and rows on the questions that it has not passed.
+        notes: What has become of the known and the saved findings. Even a brief report shows these sections.
+        obsolete_files: The saved findings of earlier runs that may be deleted.
         checks: The tests for JUnit XML, besides the verdict, the findings and the things left out.
         details: Its fields in JSON, besides those that all judges have.
     """
@@ -144,6 +144,8 @@ class FindingsReport:
     sections: Sequence[CoverageSection]
     overview: Sequence[str] = ()
     self_check: tuple[str, Sequence[ReportRow]] | None = None
+    notes: Sequence[CoverageSection] = ()
+    obsolete_files: Sequence[Path] = ()
     checks: Sequence[JunitCase] = ()
     details: Mapping[str, Any] = field(default_factory=dict)
 

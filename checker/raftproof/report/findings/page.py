@@ -9,11 +9,11 @@ from html import escape
 from pathlib import Path
 from textwrap import dedent
 
+from raftproof.adapter.findings.earlier import saved_files, set_aside
 from raftproof.adapter.findings.saved import write_schedule
-from raftproof.files import write_file
+from raftproof.files import read_file, write_file
 from raftproof.report.findings.content import (
     PAGE_NAME,
-    SCHEDULE_NAME,
     FindingsReport,
     ReportRow,
     ShownFinding,
@@ -26,15 +26,17 @@ from raftproof.wording import counted, printable, sentence
 
 
 def save_report(report: FindingsReport, directory: Path) -> None:
-    """Write the page and all schedules. Those of an earlier report are deleted. Raises UsageError."""
-    for old in directory.glob("finding-*.json"):
-        if SCHEDULE_NAME.fullmatch(old.name) and old.is_file():
-            old.unlink()
+    """Write the page and all schedules. An earlier schedule is deleted only if it is obsolete. Raises UsageError."""
+    earlier = {set_aside(path): path in report.obsolete_files for path in saved_files(directory)}
     for finding in report.findings:
         for label, shown in finding.reproductions.items():
             if shown.saved:
                 write_schedule(shown.saved, directory / shown.file_name(label))
     write_file(directory / PAGE_NAME, report_page(report))
+    written = {read_file(path) for path in saved_files(directory) if path not in earlier}
+    for path, is_obsolete in earlier.items():
+        if is_obsolete or read_file(path) in written:
+            path.unlink()
 
 
 def report_page(report: FindingsReport) -> str:
@@ -70,6 +72,8 @@ def findings_part(report: FindingsReport) -> Iterator[str]:
 
 def coverage_part(report: FindingsReport) -> Iterator[str]:
     judgement = report.judgement
+    for title, rows, remark, _ in report.notes:
+        yield f'<section><h2>{title}</h2>{table(rows)}<p class="quiet">{text(remark)}</p></section>'
     if report.self_check:
         yield f"<section><h2>Self-check</h2><p>{report.self_check[0]}</p>{table(report.self_check[1])}</section>"
     for title, rows, remark, listings in report.sections:

@@ -4,10 +4,18 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
+from textwrap import shorten
 
 from raftproof.findings.judgement import REST_OF_THE_SUITE
 from raftproof.findings.symptoms import VIOLATIONS
-from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
+from raftproof.report.findings.content import (
+    PAGE_NAME,
+    CoverageSection,
+    FindingsReport,
+    ReportRow,
+    ShownFinding,
+    ShownReproduction,
+)
 from raftproof.report.findings.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
 from raftproof.report.steps_text import server_lines, story_lines
 from raftproof.wording import counted, join_lines
@@ -48,6 +56,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
         for finding in report.findings:
             blocks.append(list(finding_lines(finding, columns)))
             blocks += [list(story_block(name, variant, [], columns)) for name, variant in finding.variants]
+    blocks += [list(note_lines(section, columns, is_brief)) for section in report.notes]
     is_rejection = is_brief and judgement.verdict == "reject"
     if report.self_check and not is_rejection:
         blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
@@ -81,6 +90,16 @@ def list_lines(report: FindingsReport) -> Iterator[str]:
         may_differ = finding.variants and finding.kind in ("panic", "standstill")
         variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
         yield from wrapped(f"{finding.main.title} ({finding.main.outline}{variants})", f"{finding.number:3}. ")
+
+
+def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterator[str]:
+    """Yield a section. In a brief report, each row is cut to one line."""
+    yield f"{section.title}:"
+    width = max(len(row.label) for row in section.facts)
+    room = max(MIN_TEXT_COLUMNS, columns - len(INDENT) - width - 2)
+    cut = [ReportRow(label, shorten(text.partition("\n")[0], room, placeholder="...")) for label, text in section.facts]
+    yield from row_lines(cut if is_brief else section.facts, columns)
+    yield from wrapped(section.remark, INDENT, columns=columns) if section.remark else ()
 
 
 def rejection_lines(report: FindingsReport) -> Iterator[str]:

@@ -88,7 +88,7 @@ class CourseFailure:
     causes: tuple[DeviatingStep, ...] = ()
     guards = frozenset[str]()
     needs: tuple[str, ...] = ()
-    repeating = frozenset[str]()
+    obstacle = ""
     length = 0
     is_repeated = True
     unmet_goal = ""

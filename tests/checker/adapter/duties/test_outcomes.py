@@ -9,8 +9,8 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule
+from raftproof.adapter.api import write_baseline
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.findings.baseline import extend_baseline
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.adapter.queued_reference import QueuedServer
 from raftproof.adapter.recovery import recover
@@ -97,7 +97,7 @@ def test_an_unknown_promise_is_an_error_of_the_adapter() -> None:
 def test_a_baseline_or_its_name_accepts_a_neglect(tmp_path: Path) -> None:
     judgement = judged_write("forward-writes")
     adapter, saved = losing_writes("forward-writes"), judgement.findings[0].main.saved
-    assert extend_baseline(tmp_path / "baseline.toml", judgement.deviation_counts) == 1
+    assert write_baseline(adapter, judgement, tmp_path / "baseline.toml") == 1
     assert replay_schedule(adapter, saved, baseline=tmp_path / "baseline.toml").is_accepted
     assert replay_schedule(adapter, saved, allow=["forward-writes"]).is_accepted
     assert not replay_schedule(adapter, saved, allow=["forward-reads"]).is_accepted

@@ -9,7 +9,7 @@ import pytest
 from raftimpl.core import types as core
 from raftproof.adapter import ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.adapter.capabilities import capabilities_of
-from raftproof.adapter.findings.baseline import BaselineEntry
+from raftproof.adapter.findings.baseline import AcceptedDeviation
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.suite.trials import FEATURES, failed_trials
@@ -114,4 +114,4 @@ def test_a_stall_names_the_ignored_timeouts_and_shows_them_among_the_repeating_s
 )
 def test_one_baseline_entry_serves_runs_with_and_without_ticks(listed: str, occurring: str, is_accepted: bool) -> None:
     kind = DeviationKind("keep-leading", "leader", occurring, "none")
-    assert BaselineEntry("keep-leading", input=listed).accepts(kind) == is_accepted
+    assert AcceptedDeviation("keep-leading", input=listed).accepts(kind) == is_accepted

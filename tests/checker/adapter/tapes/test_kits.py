@@ -72,8 +72,7 @@ def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
 
     judgement = sampled(PlayingAdapter(suspect=suspect), 50)
     assert (judgement.verdict, judgement.played.confirmed) == ("accept", 0)
-    assert judgement.played.dismissed > 0
-    assert "resembled false alarms" in judgement.headline
+    assert judgement.played.dismissed == judgement.played.suspicions > 0
 
 
 def test_a_suspicion_is_followed_up_if_its_tape_was_played_to_choose_one_for_the_oracle() -> None:
@@ -159,6 +158,10 @@ def crashes_with_patience(request: Mapping[str, Any], played: list[dict[str, Any
     played[0].update(suspicion="a stall", down=[])
 
 
+def reports_impossible_events(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
+    played[0].update(suspicion="two leaders", events=[{"number": 1, "do": "deliver", "server": "1", "sender": "2"}])
+
+
 def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
     played[:] = [{"steps": 0}] * len(played)
 
@@ -171,6 +174,8 @@ def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
         (crashes_with_patience, "but not with single requests: boom"),
         (suspects("two leaders", is_batch), 'reported "two leaders" only once'),
         (suspects("panic: nil map", lambda _: True), '"panic: nil map" in the tape'),
+        (suspects("panic: nil map", lambda request: not request["events"]), '"panic: nil map" only once'),
+        (reports_impossible_events, '"two leaders" in the tape'),
         (plays_nothing, "without a single step"),
     ],
 )

@@ -1,0 +1,50 @@
+"""Replay a finding that an earlier run has saved, and decide whether its file is still needed."""
+
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.adapter.findings.reproductions import Reproduction, faults_in
+from raftproof.adapter.findings.saved import SavedSchedule
+from raftproof.adapter.protocol import UnsupportedSetupError
+from raftproof.adapter.replay import impossible_events, obstacle_to_replay, replay
+from raftproof.adapter.suite.collecting import RunCollector
+
+EARLIER_RUN = "an earlier run"
+
+
+class EarlierFinding(NamedTuple):
+    """The result of replaying a saved finding.
+
+    Attributes:
+        fails: Whether the schedule still breaks its rule, or violates a property.
+        is_complete: Whether all its events were possible. After a change, the library may send other messages.
+        obstacle: Why the adapter cannot run the schedule, or "".
+        reproduction: The finding, unless it is gone or the baseline accepts it.
+    """
+
+    path: Path
+    saved: SavedSchedule
+    fails: bool = False
+    is_complete: bool = False
+    obstacle: str = ""
+    reproduction: Reproduction | None = None
+
+    @property
+    def has_passed(self) -> bool:
+        return self.is_complete and not (self.fails or self.obstacle)
+
+
+def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule) -> EarlierFinding:
+    schedule = saved.schedule
+    try:
+        run = replay(runs.adapter, schedule)
+    except UnsupportedSetupError as error:
+        return EarlierFinding(path, saved, obstacle=error.reason)
+    runs.add(run)
+    same = [fault for fault in faults_in(run) if fault.symptom.rule == saved.rule]
+    is_neglected = any(neglect.duty.name == saved.rule for neglect in run.cluster.duties.neglects)  # even unpromised
+    if same or is_neglected or run.cluster.violation:
+        new = (fault.reproduction(EARLIER_RUN) for fault in reversed(same) if runs.is_new(fault))
+        return EarlierFinding(path, saved, fails=True, reproduction=next(new, None))
+    is_complete = not impossible_events(schedule, run)
+    return EarlierFinding(path, saved, is_complete=is_complete, obstacle=obstacle_to_replay(schedule, run))
