@@ -27,7 +27,7 @@ from raftproof.budget import SearchLimits, SearchProgress, default_memory
 from raftproof.engine import Mode
 from raftproof.findings.budget import OUT_OF_TIME
 from raftproof.findings.merging import merge_findings
-from raftproof.findings.symptoms import TIMELY_RESPONSES, Symptom
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 from raftproof.oracle.trace.guards import allowed_guards
@@ -122,10 +122,16 @@ def check_adapter(
         capabilities=capabilities,
         questions=tuple(check.questions),
         explorations=tuple(check.summaries),
-        findings=tuple(merge_findings(check.faults.values())),
+        findings=tuple(merge_findings(prefer_replayable(check.faults.values()))),
         early_end=early_end,
         seconds=time.monotonic() - started,
     )
+
+
+def prefer_replayable(faults: Collection[Reproduction]) -> Collection[Reproduction]:
+    """Omit the violations that only the search can see, if it has gone on to a violation that a replay shows."""
+    replayable = [found for found in faults if found.is_repeated]
+    return replayable if any(found.symptom.kind in VIOLATIONS for found in replayable) else faults
 
 
 @dataclass

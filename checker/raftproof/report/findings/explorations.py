@@ -101,7 +101,10 @@ def counterexamples_of(result: AdapterResult) -> list[ShownFinding]:
 def shown_counterexample(found: Reproduction, result: AdapterResult) -> ShownReproduction:
     """Tell a counterexample as the judge does, but without the rows on its sampled runs and its baseline."""
     shown = shown_reproduction(found, AdapterJudgement(result.command, 0, "steps", "", findings=result.findings))
-    rows = [fact for fact in shown.rows if fact.label not in ("occurs", "accept")]
+    rows = [fact for fact in shown.rows if fact.label not in ("occurs", "accept", "warning")]
+    if not found.is_repeated:
+        reason = "it checks fewer invariants than the search, or the adapter is not deterministic"
+        rows.append(ReportRow("warning", f"a replay does not report this: either {reason}"))
     if found.symptom.kind == "deviation":
         rows.append(ReportRow("accept", f"with --allow {found.symptom.rule}"))
     return replace(shown, rows=rows)

@@ -1,14 +1,15 @@
-"""`check_adapter` never says "holds" unless it has finished everything."""
+"""`check_adapter` never says "holds" unless it has finished everything, and its counterexamples can be replayed."""
 
 from typing import Any
 
 import pytest
 
-from raftproof import check_adapter
+from raftproof import check_adapter, replay_schedule
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.oracle.errors import NoResponseError
-from tests.checker.adapter.adapters import Ask, Changed
+from raftproof.raft import MUTANTS
+from tests.checker.adapter.adapters import Ask, Changed, mutant
 from tests.checker.adapter.explore.support import TINY, checked
 
 
@@ -37,3 +38,10 @@ def test_a_refused_cluster_does_not_prevent_the_other_explorations() -> None:
     result = checked(Changed(refuse_one_server), None, explorations=["one server", "one write"], max_states=2)
     assert (result.verdict, len(result.explorations)) == ("inconclusive", 2)
     assert "too few servers" in result.headline
+
+
+@pytest.mark.thorough
+def test_a_violation_that_only_the_search_sees_gives_way_to_its_effect() -> None:
+    name = "append-behind-snapshot"
+    findings = checked(mutant(name), MUTANTS[name].bounds).findings
+    assert {replay_schedule(mutant(name), finding.main.saved).verdict for finding in findings} == {"reject"}

@@ -35,7 +35,8 @@ def check(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -
 
 
 @pytest.mark.thorough
-def test_without_bounds_a_few_explorations_finish_and_fit_the_screen(check: Check) -> None:
+def test_the_default_explorations_finish_and_fit_the_screen(check: Check, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
     code, text = check("")
     assert (code, text.count("✓")) == (0, 7)
     assert len(text.splitlines()) <= 24
