@@ -236,10 +236,12 @@ def replay_schedule(
         except InconclusiveError as error:
             return without_response(adapter, str(error))
         judgement = judgement_of_replay(run, reviewed.accept, entries)
-    impossible = 0 if run.cluster.violation else impossible_events(saved.schedule, run)
+    impossible = impossible_events(saved.schedule, run)
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
         judgement = replace(judgement, open_conditions=(reason,))
+    elif saved.down is not None and run.cluster.violation and not run.standstill and judgement.verdict == "accept":
+        judgement = replace(judgement, open_conditions=("a known finding has ended the recovery early",))
     elif (reason := run.cluster.abandoned_because) and judgement.verdict == "accept":
         judgement = replace(judgement, open_conditions=(f"the replay could not be finished: {reason}",))
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)

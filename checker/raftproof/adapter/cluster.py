@@ -143,6 +143,7 @@ class AdapterCluster:
         duties: Checks and counts what the servers must do. A broken promise also counts as a deviation of its event.
         violation: The first violated property, failure of the implementation, or fault of the adapter.
         traceback: If the last response was a failure, its traceback.
+        failure: The `essence` of the first failure, which tells it from other failures.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
     """
 
@@ -190,6 +191,7 @@ class AdapterCluster:
         self.unsupported: dict[str, str] = {}
         self.violation: Violation | None = None
         self.traceback: tuple[StackFrame, ...] = ()
+        self.failure = ""
         self.abandoned_because = ""
         self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
         self._first_configuration = TraceConfiguration(frozenset(setup.members))
@@ -380,6 +382,7 @@ class AdapterCluster:
     def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
         """Handle a stopped server. After a failed write this counts as a crash; otherwise it is a violation."""
         if event.do != "fail" and event.server not in self.failed:
+            self.failure = self.failure or error.essence
             self._fail(properties.NO_PANIC.name, str(error))
         elif event.do == "crash":
             self.abandoned_because = f"the whole adapter has stopped after a failed write: {error}"

@@ -159,20 +159,22 @@ class AdapterProcess:
             line = self._exchange(msgspec.json.encode(request) + b"\n")
         except MemoryError as error:
             kill(self._process)
-            limit = f"{MAX_GROWTH_BYTES / 2**30:g} GiB"
-            raise StoppedError(f"{self.name} grew by more than {limit} in response to {shown(request)}") from error
+            growth = f"grew by more than {MAX_GROWTH_BYTES / 2**30:g} GiB"
+            raise StoppedError(f"{self.name} {growth} in response to {shown(request)}", growth) from error
         if line:
             return line
         if line is None:
             problem = f"still runs but has not responded to {shown(request)} within {self.timeout:g} s"
         else:
-            problem = f"{self._end()} before its response to {shown(request)}"
+            ending = self._end()
+            problem = f"{ending} before its response to {shown(request)}"
         stderr = b"".join(self._stderr_lines).decode(errors="replace").strip()
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
             raise NoResponseError(text)
+        essence = ": ".join([ending, *stderr.splitlines()[-1:]])  # such as a failed assertion
         # A new process that has only played tapes has started well: the same command has responded before.
-        raise StoppedError(text) if self._has_responded or request["do"] == "play" else AdapterError(text)
+        raise StoppedError(text, essence) if self._has_responded or request["do"] == "play" else AdapterError(text)
 
     def _exchange(self, request: bytes) -> bytes | None:
         """Write a request, return the next line; b"" at the end of the output, None on timeout.

@@ -272,7 +272,14 @@ class UnsupportedSetupError(AdapterError):
 
 
 class StoppedError(Exception):
-    """Raised when an adapter exits or closes its output during a run. The error message says what happened."""
+    """Raised when an adapter exits or closes its output during a run. The error message says what happened.
+
+    `essence` is the part of the message that depends on neither the adapter's command nor the request.
+    """
+
+    def __init__(self, message: str, essence: str = "") -> None:
+        super().__init__(message)
+        self.essence = essence or message
 
 
 class Adapter(Protocol):

@@ -252,7 +252,7 @@ def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
     if unjudged := judgement.played.unjudged:
         yield f"{counted(unjudged, 'suspicious tape')} resembled confirmed ones, and went unjudged"
     if changed := [old for old in suite.earlier if not (old.fails or old.has_passed)]:
-        yield f"{counted(len(changed), 'saved finding')} could not be replayed exactly"
+        yield f"{counted(len(changed), 'saved finding')} neither failed nor passed"
     if judgement.unseen_inputs:
         yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if judgement.idle_duties:
@@ -346,7 +346,8 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
 def unreplayable_findings(suite: AdapterSuite) -> Iterator[str]:
     for old in suite.earlier:
         if old.obstacle:
-            yield f"the saved finding {old.path} cannot be replayed: {old.obstacle}; delete it if it no longer applies"
+            advice = "delete its file earlier-*.json if it no longer applies"
+            yield f"a finding of {old.saved.rule} in {old.path.parent} cannot be replayed: {old.obstacle}; {advice}"
 
 
 def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:

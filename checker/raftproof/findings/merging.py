@@ -139,7 +139,8 @@ def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:
 def severity(reproduction: AnyReproduction) -> tuple[int, bool, int, int]:
     kind = get_args(FaultClass).index(reproduction.symptom.kind)
     effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
-    return kind, not reproduction.is_repeated, len(reproduction.guards), effort
+    guards = 0 if reproduction.symptom.kind == "standstill" else len(reproduction.guards)  # a stall has only suspects
+    return kind, not reproduction.is_repeated, guards, effort
 
 
 def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:

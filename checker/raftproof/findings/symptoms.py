@@ -18,6 +18,9 @@ VALID_RESPONSES = "Valid Responses"
 TIMELY_RESPONSES = "Timely Responses"
 """The two rules of the protocol. A violation says nothing about the safety of the implementation."""
 
+OPENING_BRACKETS = ("(", "[", "{")
+CLOSING_BRACKETS = (")", "]", "}")
+
 MessageTerm = Literal["older", "same", "newer", "none"]
 
 
@@ -59,5 +62,19 @@ class Symptom(NamedTuple):
 
 
 def without_values(text: str) -> str:
-    """Return the text of an error without the numbers and the bracketed values, which differ between runs."""
-    return re.sub(r"[\[{(].*[\]})]|0x[0-9a-f]+|\d+", "", text.partition("\n")[0])
+    """Return the first line of an error without what differs between runs: numbers, and brackets that contain any."""
+    parts = [""]
+    depth = 0
+    for character in text.partition("\n")[0]:
+        if character in OPENING_BRACKETS and not depth:
+            parts.append("")
+        parts[-1] += character
+        depth = max(0, depth + (character in OPENING_BRACKETS) - (character in CLOSING_BRACKETS))
+        if character in CLOSING_BRACKETS and not depth:
+            parts.append("")
+    return re.sub(r"(0x|@)[0-9a-f]+|\d+", "", "".join(part for part in parts if not is_bracketed_value(part)))
+
+
+def is_bracketed_value(text: str) -> bool:
+    """Return whether a text is in brackets, and contains a number or no word. A list of numbers may be empty."""
+    return text.startswith(OPENING_BRACKETS) and (any(map(str.isdigit, text)) or not any(map(str.isalpha, text)))

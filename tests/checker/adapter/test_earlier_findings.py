@@ -3,16 +3,19 @@
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from raftproof.adapter import AdapterJudgement, replay_schedule, write_baseline
 from raftproof.adapter.findings.earlier import read_earlier_findings
+from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.protocol import Adapter, ClusterEvent, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule
 from raftproof.cli.main import main
+from raftproof.oracle.errors import NoResponseError
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.page import save_report
-from tests.checker.adapter.adapters import REFERENCE, Changed, mutant, replayed, sampled, two_leaders
+from tests.checker.adapter.adapters import REFERENCE, Changed, mutant, replayed, sampled, schedule_of, two_leaders
 
 RARE = Schedule(ClusterSetup(), (ClusterEvent(1, "propose", "1", data="rare"),))
 
@@ -58,6 +61,31 @@ def test_a_finding_that_has_become_known_is_kept(folder: Path) -> None:
 def test_a_finding_that_cannot_be_replayed_is_an_open_condition(folder: Path) -> None:
     judgement = run_again(at_rare_write({"unsupported": "no"}), folder)
     assert ("cannot be replayed" in judgement.inconclusive_reason, files_in(folder)) == (True, ["earlier"])
+
+
+def test_a_finding_that_has_never_been_repeated_is_kept(folder: Path) -> None:
+    ((path, saved),) = read_earlier_findings(folder).items()
+    write_schedule(replace(saved, is_repeated=False), path)
+    assert "neither failed nor passed" in run_again(ReferenceAdapter(), folder).headline
+    assert files_in(folder) == ["earlier"]
+
+
+def test_a_saved_hang_does_not_end_the_search(folder: Path) -> None:
+    def hang(request, ask):
+        if request.get("value") == "rare":
+            raise NoResponseError("silence")
+        return ask(request)
+
+    judgement = run_again(Changed(hang), folder)
+    assert (judgement.verdict, bool(judgement.sampled)) == ("inconclusive", True)
+
+
+def test_a_deviation_that_is_allowed_now_has_not_passed(tmp_path: Path) -> None:
+    halves = mutant("half-rounded-up")
+    election = schedule_of(lambda cluster: cluster.elect("1", "12"), halves, "1234")
+    save_report(adapter_report(replayed(halves, election)), tmp_path)
+    assert run_again(halves, tmp_path, allow=["lead-without-a-quorum"]).is_accepted
+    assert files_in(tmp_path) == ["earlier"]
 
 
 def test_a_run_that_ends_early_deletes_nothing(folder: Path) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
+import msgspec
 import pytest
 
 from raftproof.adapter import AdapterJudgement, ScriptedCluster
@@ -139,7 +140,9 @@ def test_a_deviation_names_the_standstill_that_follows_it() -> None:
 
 
 def test_a_repeatable_reproduction_is_the_main_one() -> None:
-    (finding,) = merge_findings([replace(found("safety", "A", "a"), is_repeated=False), found("safety", "B", "a")])
+    once = found("safety", "A", "a")
+    once = replace(once, saved=msgspec.structs.replace(once.saved, is_repeated=False))
+    (finding,) = merge_findings([once, found("safety", "B", "a")])
     assert finding.rule == "B"
 
 

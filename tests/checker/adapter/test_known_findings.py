@@ -1,6 +1,8 @@
 """A baseline makes a run green for the findings that it lists, and for no others."""
 
 from collections.abc import Callable
+from contextlib import closing
+from itertools import count
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -11,10 +13,12 @@ from raftimpl.core.raft import Raft
 from raftproof.adapter import AdapterJudgement, ScriptedCluster, replay_schedule, write_baseline
 from raftproof.adapter.findings.baseline import read_baseline
 from raftproof.adapter.findings.saved import SavedSchedule
-from raftproof.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule
 from raftproof.adapter.suite import rounds
+from raftproof.findings.symptoms import without_values
 from raftproof.oracle.errors import NoResponseError
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.documents import junit_report, report_document
@@ -138,6 +142,45 @@ def test_a_hang_gets_no_entry(file: Path) -> None:
     assert write_baseline(Changed(hang), replayed(Changed(hang), requests("read")), file) == 0
 
 
+def test_a_reviewer_can_accept_any_cause(file: Path) -> None:
+    schedule = know_the_panic(file)
+    file.write_text(file.read_text().replace('"a server at read"', '"any"'))
+    assert replay_schedule(after_a_restart(), schedule, baseline=file).is_accepted
+
+
+def test_a_known_finding_that_cuts_a_replay_short_is_no_pass(file: Path) -> None:
+    longer = replace(know_the_panic(file), events=requests("crash", "restart", "read", "propose").events)
+    assert replay_schedule(after_a_restart(), longer, baseline=file).verdict == "inconclusive"
+
+
+def test_the_suite_notices_at_once_that_a_known_bug_has_lost_an_ingredient(file: Path) -> None:
+    know_the_panic(file)
+    judgement = sampled(panicking(bool), 1, baseline=file, fail_fast=True)
+    assert (judgement.verdict, judgement.sampled) == ("reject", ())
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_same"),
+    [
+        ("[node 1] value too large (limit 3)", "[node 2] log is corrupt (index 7)", False),
+        ("unwrap() on Store(Compacted)", "unwrap() on Store(Unavailable)", False),
+        ("no voter in [1 2] of Node@1b6d", "no voter in [] of Node@f3a", True),
+        ("bad {Voters:[1] AutoLeave:true} at 0xc0", "bad {Voters:[2] AutoLeave:false} at 0xd1", True),
+    ],
+)
+def test_a_failure_is_identified_by_its_words(first: str, second: str, is_same: bool) -> None:
+    assert (without_values(first) == without_values(second)) == is_same
+
+
+def test_a_process_that_dies_is_identified_by_its_last_words_and_not_by_its_command() -> None:
+    script = "read line; echo '{}'; read line; echo assertion failed >&2; exit 3"
+    with closing(AdapterProcess(["sh", "-c", script])) as process:
+        process.ask({"do": "begin"})
+        with pytest.raises(StoppedError) as stopped:
+            process.ask({"do": "read"})
+    assert stopped.value.essence == "ended with exit code 3: assertion failed"
+
+
 # Lost reads
 
 
@@ -226,6 +269,17 @@ def test_a_stall_that_does_not_repeat_is_an_open_condition() -> None:
         return deaf.ask(request)
 
     assert "but not in a replay" in sampled(Changed(stall_only_once), 20).inconclusive_reason
+
+
+def test_ctrl_c_keeps_a_stall_that_has_not_been_confirmed_yet() -> None:
+    deaf, runs = dropping({2: "RequestVote"}), count()
+
+    def interrupt(request, _):
+        if request["do"] == "begin" and next(runs) == 6:
+            raise KeyboardInterrupt
+        return deaf.ask(request)
+
+    assert sampled(Changed(interrupt), 10_000, servers=2).verdict == "reject"
 
 
 # The suite

@@ -106,7 +106,12 @@ def read_baseline(path: Path) -> Baseline:
 def append_to_baseline(path: Path, findings: Iterable[Reproduction]) -> None:
     """Add entries to a file, which need not exist. Its text stays as it is, with the maintainers' comments."""
     text = read_file(path).decode() if path.is_file() else HEADING
-    write_file(path, "\n".join([text.rstrip("\n") + "\n", *map(entry_text, findings)]))
+    text = "\n".join([text.rstrip("\n") + "\n", *map(entry_text, findings)])
+    try:
+        msgspec.toml.decode(text)
+    except msgspec.DecodeError as error:
+        raise FormatError(str(path), 0, "cannot add entries: expected tables [[known]], not `known = [...]`") from error
+    write_file(path, text)
 
 
 def entry_text(found: Reproduction) -> str:

@@ -26,11 +26,11 @@ UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "unreachable": "a failed call",
 }
 
-OF_CLOCKS = frozenset((MODES["ticks"].title, UNUSUAL_EVENTS["pause"]))
-"""These only say how time has passed, so they do not identify a bug."""
+SERVER_DOWN = "a server that stays down"
 
 
-def ingredients_of(setup: ClusterSetup, run: Sequence[Executed]) -> frozenset[str]:
+def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[str] | None = None) -> frozenset[str]:
+    """Return the ingredients of some events, and of a recovery without the servers in `down`."""
     ingredients = {mode.title for name, mode in MODES.items() if getattr(setup.options, name)}
     ingredients.update(option_title(name) for name, _ in setup.options.library)
     sizes = {len(setup.members)}
@@ -38,11 +38,15 @@ def ingredients_of(setup: ClusterSetup, run: Sequence[Executed]) -> frozenset[st
         ingredients.update(ingredients_of_event(executed))
         entries = (entry for step in executed.steps if step.log for entry in step.log.entries)
         sizes.update(len(entry.configuration.voters) for entry in entries if entry.configuration)
-    if any(size % 2 == 0 for size in sizes):
-        ingredients.add("an even number of voters")
-    if 1 in sizes:
-        ingredients.add("a single voter")
-    return frozenset(ingredients)
+    if down:
+        ingredients.add(SERVER_DOWN)
+    return frozenset(ingredients.union(*map(ingredients_of_size, sizes)))
+
+
+def ingredients_of_size(voters: int) -> list[str]:
+    if voters % 2 == 0:
+        return ["an even number of voters"]
+    return ["a single voter"] if voters == 1 else []
 
 
 def option_title(name: str) -> str:
@@ -93,5 +97,5 @@ def without_ingredient(schedule: Schedule, run: Sequence[Executed], ingredient: 
         elif ingredient not in ingredients_of_event(executed):
             events.append(executed.event)
     setup = schedule.setup._replace(options=replace(options, library=library, **modes))
-    plainer = Schedule(setup, tuple(events), schedule.down)
+    plainer = Schedule(setup, tuple(events), () if ingredient == SERVER_DOWN else schedule.down)
     return None if plainer == schedule else plainer

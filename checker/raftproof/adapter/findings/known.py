@@ -8,9 +8,10 @@ from raftproof.adapter.findings.baseline import AcceptedDeviation, Baseline, Kno
 from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import ObservedFault, Reproduction, faults_in, shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, UnsupportedSetupError
+from raftproof.adapter.recovery import GOALS_OF_A_LEADER
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, obstacle_to_replay, replay
 
-ENTRY_SHRINK_REQUESTS = 20_000
+ENTRY_SHRINK_REQUESTS = 10_000
 
 
 class CheckedEntry(NamedTuple):
@@ -71,7 +72,7 @@ def new_faults_in(
     """Yield the faults of a run that are neither accepted nor known.
 
     A run may have the ingredients of a known finding by coincidence. If its fault also occurs without one of them, then
-    that plainer run is yielded.
+    that plainer run is yielded, as is one with another new violation.
     """
     waiting = list(faults_in(run))
     tried: set[Schedule] = set()
@@ -82,32 +83,34 @@ def new_faults_in(
         if not (match := fault.pattern.find_match(known)):
             yield fault
             continue
+        tests_leader = fault.symptom.detail in GOALS_OF_A_LEADER
         for schedule in fault.schedules_without(match.needs):
             if schedule not in tried:
                 tried.add(schedule)
                 with suppress(*END_OF_RUN):
-                    plainer = faults_in(replay(run.cluster.adapter, schedule))
-                    waiting += (other for other in plainer if other.pattern.signature == match.signature)
+                    plainer = faults_in(replay(run.cluster.adapter, schedule, tests_leader=tests_leader))
+                    waiting += (
+                        other
+                        for other in plainer
+                        if other.symptom.broad == match.symptom or not other.symptom.deviation
+                    )
 
 
 def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
     """Return the shrunk reproductions that a baseline lacks to accept some findings, and those reproductions too."""
     known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
     added: list[Reproduction] = []
-    waiting = sorted(findings, key=lambda found: (len(found.pattern.needs), found.length))
+    listable = (found for found in findings if found.symptom.kind != "adapter")
+    waiting = sorted(listable, key=lambda found: (len(found.pattern.needs), found.length))
     while waiting:
         found = waiting.pop(0)
-        if found.symptom.kind == "adapter" or found.pattern.find_match(known):
-            continue
         for fault in new_faults_in(replay(adapter, found.saved.schedule), baseline.accept, known):
             if fault.symptom.kind == "adapter":
                 continue
             entry = fault.reproduction(found.found_by)
             if not (found.is_minimal and entry.pattern == found.pattern):
                 entry = shrunk_reproduction(adapter, entry, ENTRY_SHRINK_REQUESTS, lambda: False, keeps_pattern=True)
-                # Shrinking may have brought another deviation to light.
-                others = faults_in(replay(adapter, entry.saved.schedule))
-                waiting += (other.reproduction(found.found_by) for other in others)
             known.append(entry.pattern)
+            waiting.append(entry)  # every run replays it, so it must not show anything new either
             added = [*(other for other in added if not other.pattern.find_match([entry.pattern])), entry]
     return added

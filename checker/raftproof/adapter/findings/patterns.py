@@ -7,8 +7,9 @@ from raftproof.adapter.cluster import Executed, request_name
 from raftproof.adapter.duties.elections import campaign_at_timeout
 from raftproof.adapter.duties.timers import time_out
 from raftproof.adapter.findings.causes import causes_of
-from raftproof.adapter.findings.ingredients import OF_CLOCKS, ingredients_of
+from raftproof.adapter.findings.ingredients import ingredients_of
 from raftproof.adapter.findings.story import story_of
+from raftproof.adapter.protocol import MODES
 from raftproof.adapter.replay import FinishedRun
 from raftproof.findings.causes import may_affect
 from raftproof.findings.symptoms import DeviationKind, MessageTerm, Symptom
@@ -16,6 +17,9 @@ from raftproof.findings.symptoms import DeviationKind, MessageTerm, Symptom
 TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
 
 SAME_DUTY_WITHOUT_TICKS = {time_out.name: campaign_at_timeout.name}
+
+ANY_CAUSE = frozenset(["any"])
+"""A reviewer may give this cause to an entry of a baseline."""
 
 Signature = tuple[Symptom, frozenset[str]]
 
@@ -40,13 +44,15 @@ class FaultPattern(NamedTuple):
 
     def find_match(self, known: Iterable["FaultPattern"]) -> "FaultPattern | None":
         """Return a known pattern with this symptom and cause, all of whose ingredients this one has too."""
-        return next((other for other in known if other.signature == self.signature and other.needs <= self.needs), None)
+        alike = (other for other in known if other.symptom == self.symptom and other.cause in (self.cause, ANY_CAUSE))
+        return next((other for other in alike if other.needs <= self.needs), None)
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
     """Return the pattern of a fault whose schedule consists of the first `length` events of a run."""
     executed = run.cluster.executed[:length]
-    needs = ingredients_of(run.cluster.setup, executed) - OF_CLOCKS
+    down = run.standstill.down if run.standstill and not symptom.deviation else None
+    needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
     if symptom.kind == "panic":  # one assertion may catch many bugs, but no argument tells which deviation led there
         unsafe = (deviation for event in executed for deviation in event.deviations if deviation.is_unsafe)
         needs |= {f"the deviation {deviation.guard}" for deviation in unsafe if may_affect(deviation, symptom.rule)}

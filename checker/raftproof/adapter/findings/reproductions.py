@@ -7,6 +7,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import NamedTuple
 
+import msgspec
+
 from raftproof.adapter.cluster import AdapterCluster, Checks, Executed
 from raftproof.adapter.duties.catalogue import DUTIES
 from raftproof.adapter.findings.causes import causes_of
@@ -45,7 +47,6 @@ class Reproduction:
         pattern: What identifies the fault.
         found_by: The part of the suite.
         original_length: The number of events before shrinking; None if it was not shrunk.
-        is_repeated: False if the same requests did not show the fault again.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
         turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
         has_ticks: Whether the library's own timers ran. Otherwise, a liveness violation rests on the judge's timers.
@@ -63,7 +64,6 @@ class Reproduction:
     pattern: FaultPattern
     found_by: str
     original_length: int | None = None
-    is_repeated: bool = True
     unmet_goal: str = ""
     turning_point: int | None = None
     traceback: tuple[StackFrame, ...] = ()
@@ -71,6 +71,10 @@ class Reproduction:
     is_minimal: bool = False
     has_ticks: bool = False
     promises: frozenset[str] = frozenset()
+
+    @property
+    def is_repeated(self) -> bool:
+        return self.saved.is_repeated
 
     def server_of(self, step: int) -> str:
         return self.saved.steps[step - 1].server
@@ -137,7 +141,7 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     if violation.rule == properties.NO_PANIC.name:
         places = [f"in {frame.function or PurePath(frame.file).name}" for frame in run.cluster.traceback[-1:]]
         return Symptom(
-            "panic", violation.rule, " ".join([without_values(violation.reason)[:MAX_DETAIL_CHARACTERS], *places])
+            "panic", violation.rule, " ".join([without_values(run.cluster.failure)[:MAX_DETAIL_CHARACTERS], *places])
         )
     return Symptom("safety", violation.rule)
 
@@ -190,7 +194,7 @@ def shrunk_reproduction(
                 turning_point = find_turning_point(repeated) if is_minimal else None
                 result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
                 return replace(result, original_length=found.original_length or found.length, is_minimal=is_minimal)
-    return replace(found, is_repeated=False)
+    return replace(found, saved=msgspec.structs.replace(found.saved, is_repeated=False))
 
 
 @dataclass
@@ -312,7 +316,7 @@ def reproduction_of(
         symptom,
         violation if standstill else replace(violation, where=f"step {story[-1].number:,}"),
         causes,
-        tuple(sorted(ingredients_of(cluster.setup, cluster.executed[:length]))),
+        tuple(sorted(ingredients_of(cluster.setup, cluster.executed[:length], run.schedule.down))),
         saved_schedule(run, end, violation, story, marks),
         pattern_of(run, symptom, length),
         found_by,

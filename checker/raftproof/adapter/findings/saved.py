@@ -90,6 +90,8 @@ class SavedSchedule(StoredSchedule, frozen=True):
     trace: tuple[TraceStep, ...]
     requests: tuple[dict[str, Any], ...] = ()
     """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
+    is_repeated: bool = True
+    """False if the same requests did not show the fault again."""
     story: tuple[SavedStep, ...] | None = None
     failed: SavedStep | None = None
     """In a file without a story: the last request, if no step was reported for it."""
@@ -222,12 +224,18 @@ def fault_of_schedule(schedule: Schedule) -> str:
     servers = schedule.setup.servers
     if not schedule.setup.members:
         return "expected at least one server that is not a spare"
+    if len(set(servers)) < len(servers):
+        return "`servers` names a server twice"
     for server in servers:
         if not server.isprintable():  # a newline would add lines to every part of the report
             return f"invalid server name {server!r}: expected printable characters"
     if strangers := set(schedule.down or ()).difference(servers):
         return f"`down` names server {min(strangers)!r}, which is not in `servers`"
-    for event in schedule.events:
+    return fault_of_events(schedule.events, servers)
+
+
+def fault_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) -> str:
+    for event in events:
         for name in (event.server, event.sender, event.member, *event.add, *event.remove):
             if name not in (*servers, None):
                 return f"event {event.number} names server {name!r}, which is not in `servers`"

@@ -69,7 +69,8 @@ class StalledCluster:
         if reaction == "accepts":
             return ""
         if self._is_outdated(requests[-1]):
-            return f"a server {reaction} the vote requests of an older term"
+            kind = "pre-vote" if isinstance(self._events[requests[-1]].message, msg.PreVote) else "vote"
+            return f"a server {reaction} the {kind} requests of an older term"
         return f"{self._noun(voter)} {reaction} the vote requests of a candidate whose log is good enough"
 
     def _obstacle_for_follower(self, follower: str) -> str:

@@ -9,6 +9,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.coverage.inputs import count_inputs
 from raftproof.adapter.findings.baseline import is_accepted
 from raftproof.adapter.findings.ingredients import ingredients_of
+from raftproof.adapter.findings.known import new_faults_in
 from raftproof.adapter.findings.patterns import FaultPattern, Signature
 from raftproof.adapter.findings.reproductions import ObservedFault, deviation_symptoms, faults_in, violation_symptom
 from raftproof.adapter.protocol import Adapter
@@ -150,13 +151,20 @@ class RunCollector:
                 self._prepare_escalation(fault, unsafe)
                 if is_accepted(symptom.deviation, self.batch.accepted):
                     continue
-                self.result.new_deviations.add(symptom.rule)
             self._add_new(fault, is_confirmed or symptom.kind != "standstill")
+
+    def add_with_second_looks(self, run: FinishedRun) -> None:
+        """Collect a replay, and each plainer run that shows a new fault. The replay does not count as a match."""
+        self._add_steps(run)
+        for fault in new_faults_in(run, self.batch.accepted, self.batch.knowledge.known):
+            self._add_new(fault, is_confirmed=True)
 
     def _add_new(self, fault: ObservedFault, is_confirmed: bool) -> None:
         symptom, pattern = fault.symptom, fault.pattern
         self.has_violation |= is_confirmed and symptom.kind in VIOLATIONS
         self.result.is_silent |= symptom.rule == TIMELY_RESPONSES
+        if symptom.deviation:
+            self.result.new_deviations.add(symptom.rule)
         if symptom.kind == "safety":
             self.harmful_guards |= pattern.cause
         if shrunk := pattern.find_match(self.batch.knowledge.shrunk):
@@ -168,7 +176,7 @@ class RunCollector:
             for candidate in sorted([*self._faults[pattern.signature], fault], key=lambda other: other.length):
                 if not candidate.pattern.find_match(shorter.pattern for shorter in kept):
                     kept.append(candidate)
-            self._faults[pattern.signature] = kept[:MAX_VARIANTS]
+            self._faults[pattern.signature] = kept[: 1 if symptom.deviation else MAX_VARIANTS]
 
     def _keep_for_second_look(self, fault: ObservedFault, match: FaultPattern) -> None:
         if len(self.second_looks[match]) < SECOND_LOOKS:

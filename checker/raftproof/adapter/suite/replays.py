@@ -31,7 +31,8 @@ class EarlierFinding(NamedTuple):
 
     @property
     def has_passed(self) -> bool:
-        return self.is_complete and not (self.fails or self.obstacle)
+        """Whether the finding is fixed. One replay cannot show that for a fault that has never been repeated."""
+        return self.is_complete and self.saved.is_repeated and not (self.fails or self.obstacle)
 
 
 def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule) -> EarlierFinding:
@@ -40,8 +41,11 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
         run = replay(runs.adapter, schedule)
     except UnsupportedSetupError as error:
         return EarlierFinding(path, saved, obstacle=error.reason)
-    runs.add(run)
-    same = [fault for fault in faults_in(run) if fault.symptom.rule == saved.rule]
+    runs.add_with_second_looks(run)
+    # The file of a deviation names the action of its guard.
+    deviations = (deviation for of_step in run.cluster.step_deviations.values() for deviation in of_step)
+    rules = {saved.rule, *(deviation.guard for deviation in deviations if deviation.first.rule == saved.rule)}
+    same = [fault for fault in faults_in(run) if fault.symptom.rule in rules]
     is_neglected = any(neglect.duty.name == saved.rule for neglect in run.cluster.duties.neglects)  # even unpromised
     if same or is_neglected or run.cluster.violation:
         new = (fault.reproduction(EARLIER_RUN) for fault in reversed(same) if runs.is_new(fault))

@@ -8,7 +8,7 @@ ends early.
 import time
 from collections import Counter
 from collections.abc import Callable, Generator, Hashable, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import cache, partial
 from itertools import count, islice
@@ -73,7 +73,7 @@ TICKS_EVERY = 4
 MAX_HANGS = 3
 """A tape that hangs ends only its batch. But each costs several timeouts, so the suite ends after this many."""
 
-SHRINKING_SHARE = 0.3
+SHRINKING_SHARE = 0.25
 MIN_SHRINKING_BUDGET = 15_000
 """Shrinking has a budget of its own, so that frequent bugs cannot end the search for rare ones."""
 
@@ -153,6 +153,7 @@ class AdapterSuite:
         self.entries: list[CheckedEntry] = []
         self.earlier: list[EarlierFinding] = []
         self.triage = FaultTriage()
+        self._granted_to_tapes = 0.0
 
     @property
     def _spent(self) -> float:
@@ -188,6 +189,16 @@ class AdapterSuite:
             self.early_end = str(error)
         except KeyboardInterrupt:
             self.early_end = "interrupted"
+        with suppress(KeyboardInterrupt):
+            self._confirm_last_stalls()
+
+    def _confirm_last_stalls(self) -> None:
+        """If the suite has ended early, take a few more seconds to keep the stalls of its last round."""
+        for part in self.triage.stalls_to_confirm():
+            self._progress(SuiteProgress("confirming the last stalls; Ctrl-C skips this"))
+            batch = self._batch(ConfirmingPart(part.stalls[:1]), seed=0, requests=0)._replace(deadline=None)
+            self.results.append(BatchRunner(self._adapter, batch).run())
+            self.triage.take_faults(self.results[-1])
 
     def _replay_findings(self) -> None:
         """Find out which known findings still occur, and whether those of earlier runs are fixed."""
@@ -198,14 +209,13 @@ class AdapterSuite:
         self.results.append(runs.result)
         try:
             for run in filter(None, (run for _, run in replayed)):
-                runs.add(run)
-            runs.result.matches.clear()
-            runs.result.shortened_runs = 0
+                runs.add_with_second_looks(run)
             for path, saved in self.plan.earlier.items():
-                if not (runs.is_late() or runs.result.is_silent):
+                if not runs.is_late():
                     self.earlier.append(replay_earlier_finding(runs, path, saved))
         finally:
             self.triage.shrunk += filter(None, (earlier.reproduction for earlier in self.earlier))
+            runs.result.hangs += runs.result.is_silent  # a saved hang must not end the search for other bugs
             runs.describe_faults()
             self._report(runs.result)
             self.triage.take_faults(runs.result)
@@ -229,7 +239,9 @@ class AdapterSuite:
             if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
                 checkpoint(self.corpus)
             if not self.early_end:
-                self._run_round(tasks, [(part, 0) for part in self.triage.take_stalls_to_confirm()])
+                self._run_round(tasks, [(part, 0) for part in self.triage.stalls_to_confirm()])
+            if not self.early_end:
+                self.triage.suspected_stalls.clear()
             self._shrink_waiting_faults(tasks, self._left_for_shrinking // 3)  # later rounds find the rare bugs
 
     # Shrinking
@@ -286,10 +298,15 @@ class AdapterSuite:
         budget = REQUESTS * self.plan.effort
         left = budget - self._spent
         tape_results = [result for result in self.results if isinstance(result.part, TapePart)]
-        if left < budget / 50 and tape_results:
+        if left < budget / 20 and tape_results:
             return
         usual = max(ROUND_REQUESTS[-1], min(MAX_ROUND_REQUESTS, budget / MAX_ROUNDS))
-        requests = min(left, ROUND_REQUESTS[round_number] if round_number < len(ROUND_REQUESTS) else usual)
+        # With a faulty library, a batch spends more than it was granted, because it follows up its faults.
+        overspending = max(1, sum(result.cost for result in tape_results) / max(1, self._granted_to_tapes))
+        requests = min(
+            left / overspending, ROUND_REQUESTS[round_number] if round_number < len(ROUND_REQUESTS) else usual
+        )
+        self._granted_to_tapes += requests
         # A part that could not begin a run would spend nothing, and so never end.
         failed = {str(result.part) for result in tape_results if not result.runs}
         parts = [part for part in self._tape_parts if str(part) not in failed]

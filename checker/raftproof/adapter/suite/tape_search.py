@@ -91,8 +91,8 @@ class TapeSearch:
     def _count_played(self, steps: int) -> None:
         self._result.played_steps += steps
 
-    def _judge(self, tape: Tape) -> tuple[bool, list[Sighting]]:
-        """Play a tape under the oracle. Return whether a step has failed, and the features of a good run."""
+    def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[Sighting]]:
+        """Play a tape under the oracle. Return the run if it has a violation, and its features if it has none."""
         runs = self._runs
         size = len(tape.setup.members), len(tape.setup.spares)
         try:
@@ -100,7 +100,7 @@ class TapeSearch:
         except UnsupportedSetupError as error:
             self._generator.sizes.pop(size, None)
             self._result.refused_sizes[size] = error.reason
-            return False, []
+            return None, []
         sightings: dict[int, Sighting] = {}
         standstill = None
         with suppress(*END_OF_RUN):
@@ -109,10 +109,10 @@ class TapeSearch:
                 self._result.recoveries += 1
                 standstill = recover(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
         self._result.cluster_sizes.add(len(tape.setup.members))
-        runs.add_run(FinishedRun(cluster, standstill))
+        run = FinishedRun(cluster, standstill)
+        runs.add_run(run)
         # The continuations of a tape that shows a bug would mostly show the same bug.
-        has_failed = cluster.violation is not None and standstill is None
-        return has_failed, [] if cluster.violation else list(sightings.values())
+        return (run, []) if cluster.violation else (None, list(sightings.values()))
 
     def _play_under_oracle(self) -> None:
         """Play one tape. Few tapes end in a rare state, so also test the recovery from its rarest state."""
@@ -244,12 +244,20 @@ class TapeSearch:
         run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
         self._result.recoveries += played.down is not None
         self._runs.add_run(run)
-        if run.cluster.violation is not None:
-            return next(faults_in(run))
-        # A monitor may be wrong, but only the whole run can show that. And a panic has happened in any case.
-        if played.is_panic or impossible_events(schedule, run) or run.cluster.abandoned_because:
+        fault = next(faults_in(run)) if run.cluster.violation else None
+        if played.is_panic:  # a monitor may be wrong, but a panic has happened
+            is_explained = self._explains_failure(fault)
+        else:
+            is_explained = fault is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
+        if not is_explained:
             self._doubt(played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests')
-        return None
+        return fault
+
+    def _explains_failure(self, fault: ObservedFault | None, is_hang: bool = False) -> bool:
+        """Return whether a replay accounts for a panic, crash or hang. A known violation may only hide it."""
+        if fault is None or fault.symptom.kind == "standstill":
+            return False
+        return (fault.symptom.kind == "panic" and not is_hang) or self._runs.is_new(fault)
 
     def _trace_failure(self, failure: PlayFailure) -> None:
         """Judge a tape that has ended or blocked the adapter. The kit cannot report its events, so Python plays it."""
@@ -257,7 +265,9 @@ class TapeSearch:
         if tape is None:
             self._doubt(suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}")
         elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
-            has_failed, _ = self._judge(tape)
+            run, _ = self._judge(tape)
+            fault = next(faults_in(run)) if run else None
+            has_failed = self._explains_failure(fault, is_hang=suspicion == HANG)
             self._result.suspicions["confirmed" if has_failed else "dismissed"] += 1
             if has_failed:
                 self._note_suspect(suspect_of(tape, suspicion))

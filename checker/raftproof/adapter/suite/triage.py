@@ -24,12 +24,13 @@ class FaultTriage:
     Attributes:
         shrunk: The runs that have been shrunk, as far as their budgets allowed.
         waiting: The shortest of the other runs. None of them matches a shrunk one.
+        suspected_stalls: The stalls of the current round, which have had only a short recovery.
     """
 
     def __init__(self) -> None:
         self.shrunk: list[Reproduction] = []
         self.waiting: list[Reproduction] = []
-        self._stalls: list[SuspectedStall] = []
+        self.suspected_stalls: list[SuspectedStall] = []
         self._chosen: Counter[Hashable] = Counter()
         """The number of runs that were chosen for shrinking, for each group and for each rule."""
 
@@ -59,26 +60,25 @@ class FaultTriage:
             if alike < MAX_VARIANTS and not found.pattern.find_match(patterns):
                 self.waiting.append(found)
                 patterns.append(found.pattern)
-        self._stalls += result.suspected_stalls
+        self.suspected_stalls += result.suspected_stalls
         result.faults, result.suspected_stalls, result.shrunk = [], [], None
 
-    def take_stalls_to_confirm(self) -> list[ConfirmingPart]:
+    def stalls_to_confirm(self) -> list[ConfirmingPart]:
         """Group the suspected stalls. One that is already a finding is confirmed only to shrink a further variant."""
         has_enough = {found.pattern.signature for found in self.waiting}
         has_enough |= {found.pattern.signature for found in self.shrunk if not self._wants_variant(found)}
         groups: dict[Signature, list[SuspectedStall]] = defaultdict(list)
-        for stall in sorted(self._stalls, key=lambda stall: len(stall.schedule.events)):
+        for stall in sorted(self.suspected_stalls, key=lambda stall: len(stall.schedule.events)):
             if stall.pattern.signature not in has_enough:
                 groups[stall.pattern.signature].append(stall)
-        self._stalls = []
         return [ConfirmingPart(tuple(stalls)) for stalls in groups.values()]
 
     def choose_for_shrinking(self, most: int, only_violations: bool = False) -> list[Reproduction]:
-        """Choose at most one run of each finding: first those with a new symptom, then those with a new cause."""
+        """Choose at most one run of each finding: violations before deviations, and new symptoms before new causes."""
 
         def rank(found: Reproduction) -> tuple[int, bool, bool, int]:
             is_seen = self._chosen[found.symptom.rule, found.symptom.detail] > 0
-            return self._chosen[group_of(found)], is_seen, found.symptom.kind not in VIOLATIONS, found.length
+            return self._chosen[group_of(found)], found.symptom.kind not in VIOLATIONS, is_seen, found.length
 
         candidates = [found for found in self.waiting if found.symptom.kind in VIOLATIONS or not only_violations]
         candidates = list(filter(self._wants_variant, candidates))

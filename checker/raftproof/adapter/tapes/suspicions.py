@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from raftproof.adapter.findings.ingredients import ingredients_of_size
 from raftproof.adapter.protocol import MODES
 from raftproof.adapter.tapes.kits import HANG, KitPlayer, PlayedTape
 from raftproof.adapter.tapes.operations import OperationKind, Tape, TapeOperation
@@ -52,6 +53,7 @@ def suspect_of(tape: Tape, suspicion: str) -> Suspect:
     ingredients = set(map(ingredient_of, tape.operations()))
     ingredients.update(name for name in MODES if getattr(options, name))
     ingredients.update(f"option {name}" for name, _ in options.library)
+    ingredients.update(ingredients_of_size(len(tape.setup.members)))
     return Suspect(suspicion, frozenset(ingredients - {""}))
 
 

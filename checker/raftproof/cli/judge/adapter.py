@@ -201,6 +201,8 @@ def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeo
         status.show("shrinking the schedules for the baseline")
         added = write_baseline(program, judgement, file, timeout=timeout)
     text = f"{file} has {counted(added, 'new entry', 'new entries')} to review."
+    if added and judgement.sampled:
+        text += " The search gets further with them, so repeat this run with --baseline until it adds none."
     if any(finding.kind == "adapter" or not finding.main.is_repeated for finding in judgement.findings):
         text += " It cannot list a fault of the adapter, or a finding that does not repeat."
     return text

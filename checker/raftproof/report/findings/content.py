@@ -133,7 +133,8 @@ class FindingsReport:
         overview: A few sentences that replace the `sections` in a brief report.
         self_check: A sentence on the self-check, and rows on the questions that it has not passed.
         notes: What has become of the known and the saved findings. Even a brief report shows these sections.
-        obsolete_files: The saved findings of earlier runs that may be deleted.
+        obsolete_files: The saved findings of earlier runs that may be deleted. None for a judge that does not replay
+            them, whose report replaces the earlier one.
         checks: The tests for JUnit XML, besides the verdict, the findings and the things left out.
         details: Its fields in JSON, besides those that all judges have.
     """
@@ -145,7 +146,7 @@ class FindingsReport:
     overview: Sequence[str] = ()
     self_check: tuple[str, Sequence[ReportRow]] | None = None
     notes: Sequence[CoverageSection] = ()
-    obsolete_files: Sequence[Path] = ()
+    obsolete_files: Sequence[Path] | None = None
     checks: Sequence[JunitCase] = ()
     details: Mapping[str, Any] = field(default_factory=dict)
 

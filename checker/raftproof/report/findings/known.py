@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from raftproof.adapter.findings.known import CheckedEntry
+from raftproof.adapter.findings.patterns import ANY_CAUSE
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.report.findings.content import CoverageSection, ReportRow
@@ -42,14 +43,14 @@ def entry_words(checked: CheckedEntry) -> str:
 def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
     rules: dict[str, list[str]] = {}
     for old in judgement.earlier:
-        status = "still failing" if old.fails else "fixed" if old.has_passed else "changed"
+        status = "still failing" if old.fails else "fixed" if old.has_passed else "undecided"
         rules.setdefault(status, []).append(old.saved.rule)
     rows = [ReportRow(f"{len(names)} {status}", listed(sorted(set(names)))) for status, names in rules.items()]
     remark = (
-        "A changed schedule no longer fails, but some of its requests were not possible. So its file is kept as "
-        "earlier-*.json, until you delete it."
+        "An undecided schedule did not fail now, but some of its requests were not possible, or its fault has never "
+        "been repeated. So its file is kept as earlier-*.json, until you delete it."
     )
-    return CoverageSection("Findings of earlier runs", rows, remark if "changed" in rules else "")
+    return CoverageSection("Findings of earlier runs", rows, remark if "undecided" in rules else "")
 
 
 def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) -> str:
@@ -57,7 +58,7 @@ def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) ->
     reasons = []
     for checked in judgement.entries:
         if checked.pattern and checked.pattern.symptom == found.pattern.symptom:
-            if checked.pattern.cause != found.pattern.cause:
+            if checked.pattern.cause not in (found.pattern.cause, ANY_CAUSE):
                 reasons.append(f"known finding {checked.number} has another cause")
             else:
                 lacking = sorted(checked.pattern.needs - found.pattern.needs)

@@ -27,7 +27,8 @@ from raftproof.wording import counted, printable, sentence
 
 def save_report(report: FindingsReport, directory: Path) -> None:
     """Write the page and all schedules. An earlier schedule is deleted only if it is obsolete. Raises UsageError."""
-    earlier = {set_aside(path): path in report.obsolete_files for path in saved_files(directory)}
+    obsolete = list(directory.glob("finding-*.json")) if report.obsolete_files is None else report.obsolete_files
+    earlier = {set_aside(path): path in obsolete for path in saved_files(directory)}
     for finding in report.findings:
         for label, shown in finding.reproductions.items():
             if shown.saved:
