@@ -98,6 +98,7 @@ SUBJECTS = (
         libraries("jgroups_raft", "microraft", "sofa_jraft", "gaggle", "liferaft", "pysyncobj", "raftos"),
     ),
     Part("kafka", "Kafka's Raft: its bugs, and no false alarm with three seeds", libraries("kafka")),
+    Part("baselines", "the case studies are green with their baselines and new seeds", libraries("baselines")),
     Part(
         "verdicts",
         "the default suite on etcd's raft, raft-rs and MicroRaft",

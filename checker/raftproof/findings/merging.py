@@ -12,6 +12,8 @@ from raftspec import properties
 
 MAX_VARIANTS = 8
 
+MAX_READABLE_REQUESTS = 40
+
 REQUESTS_PER_CIRCUMSTANCE = 10
 """A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""
 
@@ -136,11 +138,12 @@ def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:
     return severity(finding.main)[0], harm, not finding.is_unsafe, not finding.is_neglect
 
 
-def severity(reproduction: AnyReproduction) -> tuple[int, bool, int, int]:
+def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
     kind = get_args(FaultClass).index(reproduction.symptom.kind)
     effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
-    guards = 0 if reproduction.symptom.kind == "standstill" else len(reproduction.guards)  # a stall has only suspects
-    return kind, not reproduction.is_repeated, guards, effort
+    # A stall has only suspects, so having fewer of them does not make up for a schedule that nobody can read.
+    is_long_stall = reproduction.symptom.kind == "standstill" and reproduction.length > MAX_READABLE_REQUESTS
+    return kind, not reproduction.is_repeated, is_long_stall, len(reproduction.guards), effort
 
 
 def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:

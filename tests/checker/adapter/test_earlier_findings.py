@@ -84,7 +84,7 @@ def test_a_deviation_that_is_allowed_now_has_not_passed(tmp_path: Path) -> None:
     halves = mutant("half-rounded-up")
     election = schedule_of(lambda cluster: cluster.elect("1", "12"), halves, "1234")
     save_report(adapter_report(replayed(halves, election)), tmp_path)
-    assert run_again(halves, tmp_path, allow=["lead-without-a-quorum"]).is_accepted
+    assert run_again(halves, tmp_path, servers=1, allow=["lead-without-a-quorum"]).earlier[0].fails
     assert files_in(tmp_path) == ["earlier"]
 
 

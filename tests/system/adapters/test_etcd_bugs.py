@@ -14,7 +14,6 @@ from tests.support.seeds import discover
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
-    KNOWN_NEGLECTS,
     answered_reads,
     ask_among,
     repeat_a_read_at_a_deposed_leader,
@@ -43,14 +42,6 @@ def test_the_default_suite_finds_the_stale_read() -> None:
     discover(
         lambda seed: "Linearizable Reads" in violated(judge_adapter(command, seed=seed, fail_fast=True)), at_least=4
     )
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize(("library", "options"), [("etcd_raft", ("-drop-repeated-reads",)), ("etcd_raft_v37", ())])
-def test_the_default_suite_accepts_the_workarounds(library: str, options: tuple[str, ...]) -> None:
-    command = adapter(library, *DEFAULTS, "-refuse-demotions", "-pre-vote", *options)
-    judgement = judge_adapter(command, allow=KNOWN_NEGLECTS[library])
-    assert judgement.is_accepted, str(judgement)
 
 
 def test_a_short_suite_finds_the_stale_read() -> None:
