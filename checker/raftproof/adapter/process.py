@@ -2,6 +2,7 @@
 
 import mmap
 import os
+import re
 import select
 import shlex
 import signal
@@ -172,7 +173,7 @@ class AdapterProcess:
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
             raise NoResponseError(text)
-        essence = ": ".join([ending, *stderr.splitlines()[-1:]])  # such as a failed assertion
+        essence = f"{ending}: {last_words(stderr)}"
         # A new process that has only played tapes has started well: the same command has responded before.
         raise StoppedError(text, essence) if self._has_responded or request["do"] == "play" else AdapterError(text)
 
@@ -249,6 +250,12 @@ class AdapterProcess:
         self._reader.join(STDERR_TIMEOUT_S)
         self._stdout.close()
         self._stderr.close()
+
+
+def last_words(stderr: str) -> str:
+    """Return what a process has said about its end. Many runtimes add a stack or some advice after that."""
+    complaints = re.findall(r"(?im)^(?!\s).*(?:panic|assert|fatal|error|exception)(?:.*:\n)?.*", stderr)
+    return " ".join(" ".join(complaints or stderr.splitlines()[-1:]).split())
 
 
 def signal_name(number: int) -> str:

@@ -23,7 +23,8 @@ from raftproof.adapter.protocol import (
     ask_adapter,
     failure_text,
 )
-from raftproof.adapter.recovery import recover
+from raftproof.adapter.recovery import Standstill, recover
+from raftproof.adapter.replay import FinishedRun, Schedule
 from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
 from raftproof.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
@@ -54,6 +55,8 @@ def expect(condition: object, otherwise: str, error: type[Exception] = WrongAnsw
 class CheckedCluster(AdapterCluster):
     """A cluster that raises WrongAnswerError for a violation, and InconclusiveError for an unsupported request."""
 
+    standstill: Standstill | None = None
+
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
         is_executed = super().execute(event, extra)
         if self.violation is not None:
@@ -71,7 +74,7 @@ class CheckedCluster(AdapterCluster):
         return self.steps[before:]
 
     def expect_recovery(self, otherwise: str) -> None:
-        recover(self, tests_leader=False)
+        self.standstill = recover(self, tests_leader=False)
         expect(self.violation is None, f"{otherwise}: {self.violation and self.violation.reason}")
 
 
@@ -104,6 +107,10 @@ class QuestionScripts:
         self.latest = None  # if the next line fails, no earlier run is to blame
         self.latest = CheckedCluster(self.adapter, setup or self.setup, "properties")
         return self.latest
+
+    def violating_schedule(self) -> Schedule | None:
+        cluster = self.latest
+        return FinishedRun(cluster, cluster.standstill).schedule if cluster and cluster.violation else None
 
     def committed(self, setup: ClusterSetup | None = None) -> CheckedCluster:
         cluster = self.begin(setup)
@@ -503,24 +510,35 @@ class QuestionResult:
 
     name: str
     question: str
-    answer: Literal["yes", "no", "not_asked", "not_applicable"]
+    answer: Literal["yes", "no", "known", "not_asked", "not_applicable"]
+    """The answer is "known" if a known finding of the baseline has ended the question's run."""
     reason: str = ""
     advice: str = ""
     schedule: tuple[str, ...] = ()
     """If the answer is "no", the steps of the question's last run, in words."""
 
 
-def run_self_check(adapter: Adapter, setup: ClusterSetup, has_spares: bool) -> Iterator[QuestionResult]:
-    """Ask all questions, with three servers. Raises NoResponseError: each question would wait as long."""
+def run_self_check(
+    adapter: Adapter, setup: ClusterSetup, has_spares: bool, is_known: Callable[[Schedule], bool] | None = None
+) -> Iterator[QuestionResult]:
+    """Ask all questions, with three servers. Raises NoResponseError: each question would wait as long.
+
+    `is_known` tells whether the violation at the end of a schedule is a known finding.
+    """
     scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
     for script, text, advice in QUESTIONS:
         result = partial(QuestionResult, script.__name__, text)
+        scripts.latest = None
         try:
             script(scripts)
         except NoResponseError:
             raise
         except FAILURES as error:
-            yield result("no", str(error), advice, story_in_words(scripts.latest) if scripts.latest else ())
+            schedule = scripts.violating_schedule()
+            if schedule and is_known and is_known(schedule):
+                yield result("known", str(error))
+            else:
+                yield result("no", str(error), advice, story_in_words(scripts.latest) if scripts.latest else ())
         except InconclusiveError as error:
             yield result("not_asked", str(error))
         except NotApplicableError as error:

@@ -151,6 +151,11 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         others = [f"{statuses[status]} {status}" for status in ("fixed", "outdated") if statuses[status]]
         return ", ".join([f"{statuses['known']} known", *others]) if self.entries else ""
 
+    @property
+    def _accepted_unsafe_guards(self) -> list[str]:
+        accepted = {entry.guard for entry in self.accepted}  # the others are known findings, and are listed as such
+        return [guard for guard in super()._accepted_unsafe_guards if guard in accepted]
+
     def _stories(self) -> str:
         report = report_module("findings.adapters").adapter_report(self)
         return str(report_module("findings.text").stories_text(report))
@@ -222,6 +227,8 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
     plan, can = suite.plan, suite.capabilities.can
     if set(plan.methods) != set(METHODS):
         yield f"the test was limited to {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])}"
+    if unanswered := sum(question.answer == "known" for question in judgement.questions):
+        yield f"known findings kept {counted(unanswered, 'self-check question')} from being answered"
     if plan.methods == ("self-check",):
         return
     if abandoned := abandoned_runs(suite):

@@ -63,7 +63,7 @@ class SuiteJudgement(Judgement, Generic[R]):
         found = (
             listed([counted(kinds[kind], new + noun) for kind, noun in FINDING_NOUNS.items() if kinds[kind]]) + known
         )
-        unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
+        unsafe = ", ".join(self._accepted_unsafe_guards)
         gaps = [f"unsafe deviations are accepted: {unsafe}", *self.gaps] if unsafe else self.gaps
         return {
             "reject": found,
@@ -76,6 +76,10 @@ class SuiteJudgement(Judgement, Generic[R]):
     def baseline_summary(self) -> str:
         """The number of known findings, such as "2 known, 1 fixed", or "" if no baseline lists any."""
         return ""
+
+    @property
+    def _accepted_unsafe_guards(self) -> list[str]:
+        return [deviation.guard for deviation in self.unsafe]
 
     @property
     def _claim(self) -> str:

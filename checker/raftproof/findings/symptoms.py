@@ -18,6 +18,11 @@ VALID_RESPONSES = "Valid Responses"
 TIMELY_RESPONSES = "Timely Responses"
 """The two rules of the protocol. A violation says nothing about the safety of the implementation."""
 
+MAX_ERROR_CHARACTERS = 2_000
+
+NUMBER = r"(0x|@)[0-9a-f]+|\b[0-9a-f-]*\d[0-9a-f-]*\b|\d+"
+"""Also an address, a hash or a UUID."""
+
 OPENING_BRACKETS = ("(", "[", "{")
 CLOSING_BRACKETS = (")", "]", "}")
 
@@ -62,19 +67,23 @@ class Symptom(NamedTuple):
 
 
 def without_values(text: str) -> str:
-    """Return the first line of an error without what differs between runs: numbers, and brackets that contain any."""
+    """Return the first line of an error without what differs between runs: numbers, lists and records."""
     parts = [""]
     depth = 0
-    for character in text.partition("\n")[0]:
+    for character in text.partition("\n")[0][:MAX_ERROR_CHARACTERS]:
         if character in OPENING_BRACKETS and not depth:
             parts.append("")
         parts[-1] += character
         depth = max(0, depth + (character in OPENING_BRACKETS) - (character in CLOSING_BRACKETS))
         if character in CLOSING_BRACKETS and not depth:
             parts.append("")
-    return re.sub(r"(0x|@)[0-9a-f]+|\d+", "", "".join(part for part in parts if not is_bracketed_value(part)))
+    return re.sub(NUMBER, "", "".join(part for part in parts if not is_bracketed_value(part)))
 
 
 def is_bracketed_value(text: str) -> bool:
-    """Return whether a text is in brackets, and contains a number or no word. A list of numbers may be empty."""
-    return text.startswith(OPENING_BRACKETS) and (any(map(str.isdigit, text)) or not any(map(str.isalpha, text)))
+    """Return whether a text is a list or a record, rather than the condition of an assertion or a quoted message."""
+    if not (text.startswith(OPENING_BRACKETS) and text.endswith(CLOSING_BRACKETS)):
+        return False
+    is_record = not text.startswith("(") or re.search(r"\w=\w", text) is not None
+    has_message = re.search(r'"\w+ \w', text) is not None
+    return not any(map(str.isalpha, text)) or (is_record and not has_message and any(map(str.isdigit, text)))

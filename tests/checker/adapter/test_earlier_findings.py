@@ -66,8 +66,17 @@ def test_a_finding_that_cannot_be_replayed_is_an_open_condition(folder: Path) ->
 def test_a_finding_that_has_never_been_repeated_is_kept(folder: Path) -> None:
     ((path, saved),) = read_earlier_findings(folder).items()
     write_schedule(replace(saved, is_repeated=False), path)
-    assert "neither failed nor passed" in run_again(ReferenceAdapter(), folder).headline
+    assert "occurred only once" in run_again(ReferenceAdapter(), folder).inconclusive_reason
     assert files_in(folder) == ["earlier"]
+
+
+def test_a_known_finding_does_not_stand_in_for_a_saved_one(folder: Path) -> None:
+    write_baseline(buggy(), replayed(buggy(), RARE), folder / "baseline.toml")
+    ((path, saved),) = read_earlier_findings(folder).items()
+    write_schedule(replace(saved, events=(*saved.events, ClusterEvent(2, "read", "1"))), path)
+    assert (
+        "ends its schedule early" in run_again(buggy(), folder, baseline=folder / "baseline.toml").inconclusive_reason
+    )
 
 
 def test_a_saved_hang_does_not_end_the_search(folder: Path) -> None:

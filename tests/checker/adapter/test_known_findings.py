@@ -164,6 +164,9 @@ def test_the_suite_notices_at_once_that_a_known_bug_has_lost_an_ingredient(file:
     [
         ("[node 1] value too large (limit 3)", "[node 2] log is corrupt (index 7)", False),
         ("unwrap() on Store(Compacted)", "unwrap() on Store(Unavailable)", False),
+        ("assert(size > 0) failed", "assert(commit <= last + 1) failed", False),
+        ('Error { code: 2, text: "no snapshot" }', 'Error { code: 2, text: "no entry" }', False),
+        ("request 3fa9c-1b is unknown", "request e77-0d is unknown", True),
         ("no voter in [1 2] of Node@1b6d", "no voter in [] of Node@f3a", True),
         ("bad {Voters:[1] AutoLeave:true} at 0xc0", "bad {Voters:[2] AutoLeave:false} at 0xd1", True),
     ],
@@ -173,12 +176,25 @@ def test_a_failure_is_identified_by_its_words(first: str, second: str, is_same: 
 
 
 def test_a_process_that_dies_is_identified_by_its_last_words_and_not_by_its_command() -> None:
-    script = "read line; echo '{}'; read line; echo assertion failed >&2; exit 3"
+    script = "read line; echo '{}'; read line; echo assertion failed >&2; echo note: some advice >&2; exit 3"
     with closing(AdapterProcess(["sh", "-c", script])) as process:
         process.ask({"do": "begin"})
         with pytest.raises(StoppedError) as stopped:
             process.ask({"do": "read"})
     assert stopped.value.essence == "ended with exit code 3: assertion failed"
+
+
+def test_a_failure_whose_words_differ_in_each_replay_gets_no_entry(file: Path) -> None:
+    lengths = count(1)
+    moody = Changed(lambda request, ask: {"error": "x" * next(lengths)} if request["do"] == "read" else ask(request))
+    assert write_baseline(moody, replayed(moody, requests("read")), file) == 0
+
+
+def test_a_known_finding_does_not_fail_the_self_check(file: Path) -> None:
+    buggy = responding("restart", {"error": "boom"})
+    write_baseline(buggy, replayed(buggy, requests("crash", "restart")), file)
+    judgement = sampled(buggy, only=["self-check"], baseline=file)
+    assert (judgement.verdict, "from being answered" in judgement.headline) == ("accept", True)
 
 
 # Lost reads

@@ -96,6 +96,12 @@ def new_faults_in(
                     )
 
 
+def ends_in_known_violation(adapter: Adapter, known: Sequence[FaultPattern], schedule: Schedule) -> bool:
+    run = replay(adapter, schedule)
+    is_new = any(not fault.symptom.deviation for fault in new_faults_in(run, (), known))
+    return run.cluster.violation is not None and not is_new
+
+
 def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
     """Return the shrunk reproductions that a baseline lacks to accept some findings, and those reproductions too."""
     known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
@@ -110,6 +116,8 @@ def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Ba
             entry = fault.reproduction(found.found_by)
             if not (found.is_minimal and entry.pattern == found.pattern):
                 entry = shrunk_reproduction(adapter, entry, ENTRY_SHRINK_REQUESTS, lambda: False, keeps_pattern=True)
+            if not entry.is_repeated:
+                continue
             known.append(entry.pattern)
             waiting.append(entry)  # every run replays it, so it must not show anything new either
             added = [*(other for other in added if not other.pattern.find_match([entry.pattern])), entry]

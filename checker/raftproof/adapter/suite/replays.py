@@ -6,7 +6,7 @@ from typing import NamedTuple
 from raftproof.adapter.findings.reproductions import Reproduction, faults_in
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import UnsupportedSetupError
-from raftproof.adapter.replay import impossible_events, obstacle_to_replay, replay
+from raftproof.adapter.replay import FinishedRun, Schedule, impossible_events, obstacle_to_replay, replay
 from raftproof.adapter.suite.collecting import RunCollector
 
 EARLIER_RUN = "an earlier run"
@@ -18,7 +18,7 @@ class EarlierFinding(NamedTuple):
     Attributes:
         fails: Whether the schedule still breaks its rule, or violates a property.
         is_complete: Whether all its events were possible. After a change, the library may send other messages.
-        obstacle: Why the adapter cannot run the schedule, or "".
+        obstacle: Why the replay can neither confirm the finding nor show that it is fixed, or "".
         reproduction: The finding, unless it is gone or the baseline accepts it.
     """
 
@@ -31,8 +31,7 @@ class EarlierFinding(NamedTuple):
 
     @property
     def has_passed(self) -> bool:
-        """Whether the finding is fixed. One replay cannot show that for a fault that has never been repeated."""
-        return self.is_complete and self.saved.is_repeated and not (self.fails or self.obstacle)
+        return self.is_complete and not (self.fails or self.obstacle)
 
 
 def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule) -> EarlierFinding:
@@ -47,8 +46,19 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
     rules = {saved.rule, *(deviation.guard for deviation in deviations if deviation.first.rule == saved.rule)}
     same = [fault for fault in faults_in(run) if fault.symptom.rule in rules]
     is_neglected = any(neglect.duty.name == saved.rule for neglect in run.cluster.duties.neglects)  # even unpromised
+    if is_cut_short(runs, schedule, run):
+        return EarlierFinding(path, saved, obstacle="a known finding ends its schedule early")
     if same or is_neglected or run.cluster.violation:
         new = (fault.reproduction(EARLIER_RUN) for fault in reversed(same) if runs.is_new(fault))
         return EarlierFinding(path, saved, fails=True, reproduction=next(new, None))
+    if not saved.is_repeated:
+        return EarlierFinding(path, saved, obstacle="it occurred only once, so a replay cannot show that it is fixed")
     is_complete = not impossible_events(schedule, run)
     return EarlierFinding(path, saved, is_complete=is_complete, obstacle=obstacle_to_replay(schedule, run))
+
+
+def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
+    """Return whether a known violation has ended a run before its last event, or before the end of its recovery."""
+    if run.cluster.violation is None or run.standstill or runs.is_new(next(faults_in(run))):
+        return False
+    return schedule.down is not None or any(event.number >= run.cluster.next_number for event in schedule.events)

@@ -19,7 +19,7 @@ from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.duties.monitor import DutyCounts
 from raftproof.adapter.findings.baseline import Baseline
-from raftproof.adapter.findings.known import CheckedEntry, check_entries, patterns_of
+from raftproof.adapter.findings.known import CheckedEntry, check_entries, ends_in_known_violation, patterns_of
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.process import AdapterProcess
@@ -223,7 +223,9 @@ class AdapterSuite:
     def _check_adapter(self) -> None:
         self._progress(SuiteProgress("testing the adapter"))
         has_spares = "change" in self.capabilities.can
-        for answer in run_self_check(self._adapter, self.plan.setup, has_spares):
+        known = patterns_of(self.entries)
+        is_known = partial(ends_in_known_violation, self._adapter, known) if known else None
+        for answer in run_self_check(self._adapter, self.plan.setup, has_spares, is_known):
             self.questions.append(answer)
             if answer.answer == "no":
                 self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))

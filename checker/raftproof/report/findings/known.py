@@ -43,12 +43,13 @@ def entry_words(checked: CheckedEntry) -> str:
 def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
     rules: dict[str, list[str]] = {}
     for old in judgement.earlier:
-        status = "still failing" if old.fails else "fixed" if old.has_passed else "undecided"
+        failing = "still failing" if old.reproduction or judgement.findings else "accepted"
+        status = failing if old.fails else "fixed" if old.has_passed else "undecided"
         rules.setdefault(status, []).append(old.saved.rule)
     rows = [ReportRow(f"{len(names)} {status}", listed(sorted(set(names)))) for status, names in rules.items()]
     remark = (
-        "An undecided schedule did not fail now, but some of its requests were not possible, or its fault has never "
-        "been repeated. So its file is kept as earlier-*.json, until you delete it."
+        "An undecided schedule did not show its fault, but that does not prove a fix, for example because some of its "
+        "requests were not possible. So its file is kept as earlier-*.json, until you delete it."
     )
     return CoverageSection("Findings of earlier runs", rows, remark if "undecided" in rules else "")
 
