@@ -271,7 +271,7 @@ def test_a_stall_with_another_obstacle_is_new(file: Path) -> None:
     write_baseline(both, replayed(both, only_a_recovery(3)), file)
     judgement = replay_schedule(both, saved(both, only_a_recovery(2)), baseline=file)
     assert judgement.findings[0].main.obstacle == "a candidate gets its votes, but does not lead"
-    assert "known finding 1 has another cause" in brief(judgement)
+    assert "with this symptom has another cause" in brief(judgement)
 
 
 def test_a_stall_that_does_not_repeat_is_an_open_condition() -> None:

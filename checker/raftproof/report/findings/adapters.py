@@ -233,6 +233,8 @@ def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
             yield ReportRow("failed", f"{each.question} {each.reason}\n{condition}. If not, {each.advice}.")
             if each.schedule and each is first_failure:  # later failures often have the same cause
                 yield ReportRow("schedule", "\n".join(["of the last run for this question:", *each.schedule]))
+        elif each.answer == "known":
+            skipped.setdefault("a known finding has ended its run", []).append(each.question)
         elif each.answer == "not_asked":
             skipped.setdefault(each.reason, []).append(each.question)
     for reason, (first, *others) in skipped.items():

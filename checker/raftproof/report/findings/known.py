@@ -56,15 +56,14 @@ def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
 
 def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) -> str:
     """Return why a finding is new, although the baseline has entries with its symptom; "" if it has none."""
-    reasons = []
-    for checked in judgement.entries:
-        if checked.pattern and checked.pattern.symptom == found.pattern.symptom:
-            if checked.pattern.cause not in (found.pattern.cause, ANY_CAUSE):
-                reasons.append(f"known finding {checked.number} has another cause")
-            else:
-                lacking = sorted(checked.pattern.needs - found.pattern.needs)
-                reasons.append(f"known finding {checked.number} needs {listed(lacking)}")
-    return "; ".join(reasons)
+    patterns = ((checked.number, checked.pattern) for checked in judgement.entries if checked.pattern)
+    alike = {number: known for number, known in patterns if known.symptom == found.pattern.symptom}
+    reasons = [
+        f"known finding {number} needs {listed(sorted(known.needs - found.pattern.needs))}"
+        for number, known in alike.items()
+        if known.cause in (found.pattern.cause, ANY_CAUSE)
+    ]
+    return "; ".join(reasons or ["each known finding with this symptom has another cause"]) if alike else ""
 
 
 def entry_tests(judgement: AdapterJudgement) -> Iterator[JunitCase]:
