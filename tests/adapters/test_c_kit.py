@@ -215,7 +215,8 @@ def test_the_template_has_most_capabilities_in_under_250_lines(template: Program
     assert max(map(len, lines)) <= 120
     can = set(template.ask("begin", servers=["1"])["can"])
     requests = {"run", "read", "compact", "transfer", "check_quorum", "change", "change_voters"}
-    assert can == requests | {"applied", "learners", "pre_vote", "batch", "hears_leader", "crash_after"}
+    others = {"applied", "learners", "pre_vote", "batch", "hears_leader", "crash_after", "lease_free_reads"}
+    assert can == requests | others
 
 
 def test_equal_states_and_messages_are_equal_in_run(template: Program) -> None:

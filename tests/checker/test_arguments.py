@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 import raftproof
-from raftproof import Bounds, Deployment, UsageError, always, check, raft_system
+from raftproof import AdapterJudgement, Bounds, Deployment, UsageError, always, check, raft_system
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.torture.state_machine import torture_machine
 
@@ -17,13 +17,14 @@ FIRST_TERM = always("First term", lambda node: node.server.current_term == 0)
 DEPLOYMENT = Deployment({"east": ["a"]})
 
 VALID = {
-    **dict.fromkeys(("name", "text", "source", "folder", "schedule", "command"), "missing"),
+    **dict.fromkeys(("name", "text", "source", "file", "folder", "schedule", "command"), "missing"),
     **dict.fromkeys(("predicate", "goal", "trigger", "round_of", "vote_of", "leads"), lambda *_: True),
     **dict.fromkeys(("deployment", "start", "end"), DEPLOYMENT),
     "actions": {},
     "bounds": SMALL,
     "counterexample": check(SYSTEM, [FIRST_TERM], mode="reference").counterexample,
     "initial": 0,
+    "judgement": AdapterJudgement("a library", 0, "steps", "Raft"),
     "properties": [],
     "seed": 1,
     "servers": 3,

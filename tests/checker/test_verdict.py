@@ -10,6 +10,8 @@ from typing import Any, NamedTuple, get_args
 
 import pytest
 
+from raftproof.adapter import AdapterResult
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.budget import INTERRUPTED
 from raftproof.cli.catalogue import COMMANDS
@@ -53,6 +55,7 @@ from raftproof.raft.liveness.faults import LastingFault
 from raftproof.raft.liveness.forecast import FaultScenario
 from raftproof.raft.mutant_checks import MutantsResult
 from raftproof.report import result_document
+from raftproof.report.findings import explorations
 from raftproof.report.junit import junit_outcome
 from raftproof.report.proofs.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.threads.lab import CourseJudgement
@@ -61,6 +64,7 @@ from raftproof.torture.runs import TorturePlan, TortureRun
 from raftproof.torture.state_machine import MachineResult
 from raftproof.verdict import NEGATIVE, POSITIVE, BaseResult, Conclusion, Verdict
 from raftspec.proof import RAFT
+from tests.checker.adapter.explore.support import checked
 from tests.structure.test_source_rules import sources
 
 PROVED = TheoremResult("A theorem", "", "", "proved", 0)
@@ -151,6 +155,9 @@ EXAMPLES: dict[type, Example] = {
         lambda: SmallestResult((Loss(servers=1),), (Placement(1, "proved", 3),), ()),
         {"placements": (Placement(1, "proved", 3), Placement(2, "inconclusive"))},
         lambda result: smallest_report(result, verbose=False).document,
+    ),
+    AdapterResult: Example(
+        lambda: checked(ReferenceAdapter()), {"early_end": "interrupted"}, explorations.result_document
     ),
     Judgement: judgement_example(Judgement),
     SuiteJudgement: judgement_example(SuiteJudgement),

@@ -1,10 +1,13 @@
 """Options name servers the way the command's report does."""
 
+import shlex
+
 import pytest
 
 from raftproof.cli.main import main
+from tests.checker.adapter.adapters import REFERENCE
 
-ADAPTER = "judge adapter --rules raftimpl.core.raft:Raft"
+ADAPTER = shlex.join(["check", "--adapter", REFERENCE])
 TINY = "--terms 1 --writes 0 --crashes 0 --max-states 1 --workers 1"
 
 
@@ -17,7 +20,7 @@ TINY = "--terms 1 --writes 0 --crashes 0 --max-states 1 --workers 1"
     ],
 )
 def test_the_report_repeats_the_names(command: str, first: str, last: str, capsys: pytest.CaptureFixture[str]) -> None:
-    main(f"{command} {TINY}".split())
+    main(shlex.split(f"{command} {TINY}"))
     report = " ".join(capsys.readouterr().out.split())
     assert f"only {last} starts elections for term 1, {first} and {last} cannot talk" in report
 
@@ -32,5 +35,5 @@ def test_the_report_repeats_the_names(command: str, first: str, last: str, capsy
     ],
 )
 def test_errors_use_the_same_names(command: str, error: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(command.split()) == 2
+    assert main(shlex.split(command)) == 2
     assert error in capsys.readouterr().err
