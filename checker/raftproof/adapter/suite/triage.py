@@ -2,14 +2,15 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable
+from typing import get_args
 
 from raftproof.adapter.findings.patterns import FaultPattern, Signature
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.suite.parts import ConfirmingPart, SuspectedStall
 from raftproof.adapter.suite.results import BatchResult
-from raftproof.findings.symptoms import VIOLATIONS
+from raftproof.findings.symptoms import VIOLATIONS, FaultClass
 
-MAX_VARIANTS = 3
+MAX_VARIANTS = 4
 """Of the runs with one symptom and cause, at most this many are shrunk, and at most this many wait for that."""
 
 
@@ -36,11 +37,17 @@ class FaultTriage:
 
     @property
     def reproductions(self) -> list[Reproduction]:
-        """The shrunk runs, and the shortest run for each finding that has none."""
+        """The shrunk runs, and the shortest run for each finding that has none.
+
+        A safety violation that lacks an ingredient of the shrunk ones may be another bug, so it is always included.
+        """
         shortest = {group_of(found): found for found in reversed(self.waiting)}
         for found in self.shrunk:
             shortest.pop(group_of(found), None)
-        return [*self.shrunk, *shortest.values()]
+        unshrunk = (
+            found for found in self.waiting if found.symptom.kind == "safety" or found is shortest.get(group_of(found))
+        )
+        return [*self.shrunk, *unshrunk]
 
     @property
     def shrunk_patterns(self) -> tuple[FaultPattern, ...]:
@@ -74,11 +81,12 @@ class FaultTriage:
         return [ConfirmingPart(tuple(stalls)) for stalls in groups.values()]
 
     def choose_for_shrinking(self, most: int, only_violations: bool = False) -> list[Reproduction]:
-        """Choose at most one run of each finding: violations before deviations, and new symptoms before new causes."""
+        """Choose at most one run of each finding: the most severe first, and new symptoms before new causes."""
 
-        def rank(found: Reproduction) -> tuple[int, bool, bool, int]:
+        def rank(found: Reproduction) -> tuple[int, int, bool, int]:
+            severity = get_args(FaultClass).index(found.symptom.kind)
             is_seen = self._chosen[found.symptom.rule, found.symptom.detail] > 0
-            return self._chosen[group_of(found)], found.symptom.kind not in VIOLATIONS, is_seen, found.length
+            return self._chosen[group_of(found)], severity, is_seen, found.length
 
         candidates = [found for found in self.waiting if found.symptom.kind in VIOLATIONS or not only_violations]
         candidates = list(filter(self._wants_variant, candidates))
