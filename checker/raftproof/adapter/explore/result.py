@@ -9,7 +9,7 @@ from raftproof.adapter.self_check import QuestionResult
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import VIOLATIONS
 from raftproof.verdict import BaseResult, Conclusion, Verdict, report_module
-from raftproof.wording import counted, listed
+from raftproof.wording import counted, listed, printable
 
 
 @dataclass(frozen=True)
@@ -78,4 +78,4 @@ class AdapterResult(BaseResult):
         return f"VIOLATED: {first.rule}, after {counted(len(first.main.saved.steps), 'step')}."
 
     def __str__(self) -> str:
-        return str(report_module("findings.explorations").result_text(self))
+        return f"{printable(self.headline)}\n\n{report_module('findings.explorations').result_text(self)}"
