@@ -63,7 +63,7 @@ def impossible_events(schedule: Schedule, run: FinishedRun) -> int:
     return len({event.number for event in schedule.events} - {event.number for event in run.cluster.events})
 
 
-def obstacle_to_replay(schedule: Schedule, run: FinishedRun) -> str:
+def problem_of_replay(schedule: Schedule, run: FinishedRun) -> str:
     """Return why a replay says nothing about the library, such as an unsupported request, or else ""."""
     cluster = run.cluster
     lacking: list[str] = [event.do for event in schedule.events if not cluster.supports(event.do)]

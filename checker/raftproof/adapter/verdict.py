@@ -352,9 +352,9 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
 
 def unreplayable_findings(suite: AdapterSuite) -> Iterator[str]:
     for old in suite.earlier:
-        if old.obstacle:
+        if old.problem:
             advice = "delete its file earlier-*.json if it no longer applies"
-            yield f"a finding of {old.saved.rule} in {old.path.parent} cannot be replayed: {old.obstacle}; {advice}"
+            yield f"a finding of {old.saved.rule} in {old.path.parent} cannot be replayed: {old.problem}; {advice}"
 
 
 def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:

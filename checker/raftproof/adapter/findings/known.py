@@ -9,7 +9,7 @@ from raftproof.adapter.findings.patterns import FaultPattern
 from raftproof.adapter.findings.reproductions import ObservedFault, Reproduction, faults_in, shrunk_reproduction
 from raftproof.adapter.protocol import Adapter, UnsupportedSetupError
 from raftproof.adapter.recovery import GOALS_OF_A_LEADER
-from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, obstacle_to_replay, replay
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, problem_of_replay, replay
 
 ENTRY_SHRINK_REQUESTS = 10_000
 
@@ -58,7 +58,7 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
     elif run.cluster.violation:
         remark = f"its schedule now violates {run.cluster.violation.rule}"
     else:
-        remark = obstacle_to_replay(schedule, run)
+        remark = problem_of_replay(schedule, run)
     return CheckedEntry(number, entry, "outdated" if remark else "fixed", remark=remark)
 
 

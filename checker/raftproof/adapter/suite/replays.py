@@ -6,7 +6,7 @@ from typing import NamedTuple
 from raftproof.adapter.findings.reproductions import Reproduction, faults_in
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import UnsupportedSetupError
-from raftproof.adapter.replay import FinishedRun, Schedule, impossible_events, obstacle_to_replay, replay
+from raftproof.adapter.replay import FinishedRun, Schedule, impossible_events, problem_of_replay, replay
 from raftproof.adapter.suite.collecting import RunCollector
 
 EARLIER_RUN = "an earlier run"
@@ -18,7 +18,7 @@ class EarlierFinding(NamedTuple):
     Attributes:
         fails: Whether the schedule still breaks its rule, or violates a property.
         is_complete: Whether all its events were possible. After a change, the library may send other messages.
-        obstacle: Why the replay can neither confirm the finding nor show that it is fixed, or "".
+        problem: Why the replay can neither confirm the finding nor show that it is fixed, or "".
         reproduction: The finding, unless it is gone or the baseline accepts it.
     """
 
@@ -26,12 +26,12 @@ class EarlierFinding(NamedTuple):
     saved: SavedSchedule
     fails: bool = False
     is_complete: bool = False
-    obstacle: str = ""
+    problem: str = ""
     reproduction: Reproduction | None = None
 
     @property
     def has_passed(self) -> bool:
-        return self.is_complete and not (self.fails or self.obstacle)
+        return self.is_complete and not (self.fails or self.problem)
 
 
 def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule) -> EarlierFinding:
@@ -39,7 +39,7 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
     try:
         run = replay(runs.adapter, schedule)
     except UnsupportedSetupError as error:
-        return EarlierFinding(path, saved, obstacle=error.reason)
+        return EarlierFinding(path, saved, problem=error.reason)
     runs.add_with_second_looks(run)
     # The file of a deviation names the action of its guard.
     deviations = (deviation for of_step in run.cluster.step_deviations.values() for deviation in of_step)
@@ -47,14 +47,14 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
     same = [fault for fault in faults_in(run) if fault.symptom.rule in rules]
     is_neglected = any(neglect.duty.name == saved.rule for neglect in run.cluster.duties.neglects)  # even unpromised
     if is_cut_short(runs, schedule, run):
-        return EarlierFinding(path, saved, obstacle="a known finding ends its schedule early")
+        return EarlierFinding(path, saved, problem="a known finding ends its schedule early")
     if same or is_neglected or run.cluster.violation:
         new = (fault.reproduction(EARLIER_RUN) for fault in reversed(same) if runs.is_new(fault))
         return EarlierFinding(path, saved, fails=True, reproduction=next(new, None))
     if not saved.is_repeated:
-        return EarlierFinding(path, saved, obstacle="it occurred only once, so a replay cannot show that it is fixed")
+        return EarlierFinding(path, saved, problem="it occurred only once, so a replay cannot show that it is fixed")
     is_complete = not impossible_events(schedule, run)
-    return EarlierFinding(path, saved, is_complete=is_complete, obstacle=obstacle_to_replay(schedule, run))
+    return EarlierFinding(path, saved, is_complete=is_complete, problem=problem_of_replay(schedule, run))
 
 
 def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
