@@ -9,7 +9,8 @@ from tests.support.toolchains import adapter
 LIBRARIES = ("etcd_raft_v37", "raft_rs", "dragonboat", "microraft")
 
 NEW_SEEDS = range(101, 106)
-"""These seeds were not used to write the baselines, except that 103 has since found a further stall in dragonboat."""
+"""These seeds were not used to write the baselines. Since then, one entry each for dragonboat (seed 103) and
+MicroRaft (seed 105) has come from them."""
 
 
 def judged(library: str, **options: object) -> AdapterJudgement:
