@@ -33,6 +33,7 @@ from tests.checker.adapter.adapters import (
     schedule_of,
     two_leaders,
 )
+from tests.support.seeds import discover
 
 
 @pytest.fixture
@@ -315,7 +316,10 @@ def test_the_suite_is_green_for_the_old_release_and_red_for_the_new_one(file: Pa
     old, new = ReferenceAdapter(LosesReadsOfTwoVoters), ReferenceAdapter(LosesAllReads)
     assert write_baseline(old, by_scripts(old, 2, effort=0.05), file)
     assert by_scripts(old, 2, effort=0.05, baseline=file).is_accepted
-    assert by_scripts(new, 3, effort=0.05, baseline=file).verdict == "deviates"
+    discover(
+        lambda seed: sampled(new, 10_000, seed=seed, baseline=file),
+        lambda judgement: any(finding.rule == "serve-reads" for finding in judgement.findings),
+    )
 
 
 @pytest.mark.thorough
