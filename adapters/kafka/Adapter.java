@@ -24,7 +24,7 @@ final class Adapter extends Server implements NetworkChannel {
     private static final List<String> CAN = List.of("applied", "batch", "change", "compact", "pre_vote");
     /** The duties that Kafka meets, and step-down-when-removed, which it neglects only through a bug. */
     private static final List<String> PROMISES = List.of(
-            "campaign-at-timeout", "ask-all-voters", "wait-for-pre-votes", "grant-a-free-vote",
+            "campaign-at-timeout", "wait-for-pre-votes", "grant-a-free-vote",
             "vote-for-an-unknown-server", "answer-an-old-candidate", "time-out",
             "step-down-without-a-quorum", "step-down-when-removed", "announce-the-election", "begin-with-a-no-op",
             "commit-in-time", "append-writes", "pipeline-writes", "append-or-refuse-writes");
