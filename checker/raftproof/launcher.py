@@ -77,8 +77,9 @@ class ServerProcess(NamedTuple):
     def known_leader(self) -> str | None:
         """Return the member id of the leader that it knows; None if it knows none, or does not answer."""
         request = urllib.request.Request(f"{self.client_url}/v3/maintenance/status", data=b"{}")
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # a proxy cannot reach a local server
         try:
-            with urllib.request.urlopen(request, timeout=1) as response:
+            with opener.open(request, timeout=1) as response:
                 return JSON_OBJECT.decode(response.read()).get("leader")
         except (OSError, msgspec.DecodeError):
             return None
