@@ -4,13 +4,14 @@ import io
 import json
 import os
 import select
+import stat
 import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, redirect_stderr
+from contextlib import contextmanager, redirect_stderr, suppress
 from datetime import UTC, datetime
-from functools import partial
+from time import monotonic
 
 from raftimpl.escapes import escape_unprintable
 
@@ -22,11 +23,14 @@ FINAL_CHARACTERS = 4000
 DRAIN_TIMEOUT_S = 2.0
 """How long an exiting server waits for the whole queue to be written, and then again for the end of the queue."""
 
+FLUSH_ALLOWANCE_S = 0.02
+"""How long `flush` may wait in total per second. A limit per line would let a slow reader set the server's pace."""
+
 LINES_LOST = "log lines were lost, because stderr was blocked or could not be written"
 
 
 class LogQueue(io.TextIOBase):
-    """A text stream that never blocks. A thread passes its lines to `write_line`, which may block or raise OSError.
+    """A text stream that never hangs. A thread passes its lines to `write_line`, which may block or raise OSError.
 
     A full queue drops its oldest lines, because the newest ones say why a server has stopped. `lost` counts the lines
     that were dropped or could not be written, and a warning in the name of `server` marks each gap.
@@ -40,6 +44,9 @@ class LogQueue(io.TextIOBase):
         self._characters = 0
         self._unfinished_line = ""
         self._is_finishing = False
+        self._is_writing = False
+        self._second = 0
+        self._waited_s = 0.0  # by `flush`, during that second
         self._changed = threading.Condition()
         self._thread = threading.Thread(target=self._write_lines, name="raftimpl log", daemon=True)
         self._thread.start()
@@ -51,8 +58,22 @@ class LogQueue(io.TextIOBase):
                 self._lines.append(line)
                 self._characters += len(line) + 1
             self._shrink_to(MAX_QUEUED_CHARACTERS)
-            self._changed.notify()
+            self._changed.notify_all()
         return len(text)
+
+    def flush(self) -> None:
+        """Wait briefly for the queued lines to be written, so that they survive if the process is killed next."""
+        with self._changed:
+            start = monotonic()
+            if int(start) != self._second:
+                self._second = int(start)
+                self._waited_s = 0.0
+            if self._waited_s < FLUSH_ALLOWANCE_S and not self._is_finishing:
+                self._changed.wait_for(self._is_drained, FLUSH_ALLOWANCE_S - self._waited_s)
+                self._waited_s += monotonic() - start
+
+    def _is_drained(self) -> bool:
+        return not (self._lines or self._is_writing)
 
     def finish(self) -> None:
         """Wait a limited time for the remaining lines to be written, and let the thread end."""
@@ -60,7 +81,7 @@ class LogQueue(io.TextIOBase):
             if self._unfinished_line:
                 self.write("\n")
             self._is_finishing = True
-            self._changed.notify()
+            self._changed.notify_all()
         self._thread.join(DRAIN_TIMEOUT_S)
         with self._changed:
             self._shrink_to(FINAL_CHARACTERS)
@@ -80,10 +101,13 @@ class LogQueue(io.TextIOBase):
         reported = 0
         while True:
             with self._changed:
+                self._is_writing = False
+                self._changed.notify_all()
                 self._changed.wait_for(lambda: self._lines or self._is_finishing)
                 if not self._lines:
                     return
                 line = self._take_line()
+                self._is_writing = True
                 lost = self.lost
             try:
                 if lost > reported:
@@ -100,14 +124,40 @@ class LogQueue(io.TextIOBase):
         return json.dumps({"level": "warning", "ts": now, "msg": LINES_LOST, "server": self._server, "lost": lost})
 
 
-def write_to_descriptor(descriptor: int, encoding: str, line: str) -> None:
-    """Write a line without Python's buffered stream, whose lock a blocked thread would still hold at the exit."""
-    data = f"{escape_unprintable(line)}\n".encode(encoding, "replace")
-    while data:
-        try:
-            data = data[os.write(descriptor, data) :]
-        except BlockingIOError:  # the parent process has made the descriptor non-blocking
-            select.select([], [descriptor], [])
+class LineWriter:
+    """Writes lines without Python's buffered stream, whose lock a blocked thread would still hold at the exit.
+
+    If a full disk has cut a line short, even in an earlier process, the next line begins with the missing line break.
+    """
+
+    def __init__(self, descriptor: int, encoding: str) -> None:
+        self._descriptor = descriptor
+        self._encoding = encoding
+        self._is_within_line: bool | None = None
+
+    def __call__(self, line: str) -> None:
+        if self._is_within_line is None:  # only now, in the queue's thread, because reading may block too
+            self._is_within_line = ends_within_line(self._descriptor)
+        line_break = "\n" if self._is_within_line else ""
+        data = f"{line_break}{escape_unprintable(line)}\n".encode(self._encoding, "replace")
+        while data:
+            try:
+                written = os.write(self._descriptor, data)
+            except BlockingIOError:  # the parent process has made the descriptor non-blocking
+                select.select([], [self._descriptor], [])
+            else:
+                self._is_within_line = not data[:written].endswith(b"\n")
+                data = data[written:]
+
+
+def ends_within_line(descriptor: int) -> bool:
+    """Return whether a descriptor belongs to a readable file whose last line has no line break."""
+    with suppress(OSError):
+        status = os.fstat(descriptor)
+        if stat.S_ISREG(status.st_mode) and status.st_size:
+            with open(f"/dev/fd/{descriptor}", "rb") as file:  # the descriptor itself is usually write-only
+                return os.pread(file.fileno(), 1, status.st_size - 1) != b"\n"
+    return False
 
 
 @contextmanager
@@ -120,7 +170,7 @@ def queued_stderr(server: str) -> Iterator[None]:
     if descriptor is None:
         yield
         return
-    queue = LogQueue(partial(write_to_descriptor, descriptor, sys.stderr.encoding), server)
+    queue = LogQueue(LineWriter(descriptor, sys.stderr.encoding), server)
     with redirect_stderr(queue):
         try:
             yield

@@ -14,7 +14,7 @@ import structlog
 
 from raftimpl.logs import Stderr
 from raftimpl.net import log_queue
-from raftimpl.net.log_queue import LogQueue, count_lost_lines
+from raftimpl.net.log_queue import LineWriter, LogQueue, count_lost_lines
 from raftimpl.server import process
 from raftimpl.server.config.options import configuration_of, options_of
 from raftproof.cli.main import main
@@ -84,6 +84,60 @@ def test_the_log_continues_after_a_failed_write() -> None:
     queue.finish()
     gap, last = lines
     assert (json.loads(gap)["lost"], last) == (1, "accepted")
+
+
+def test_a_line_is_written_when_the_logger_returns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(log_queue, "FLUSH_ALLOWANCE_S", 60)
+    lines: list[str] = []
+    queue = LogQueue(lines.append, "s0")
+    monkeypatch.setattr(sys, "stderr", queue)
+    for count in range(1, 10):
+        Stderr().info("a line")
+        assert len(lines) == count
+    queue.finish()
+
+
+def test_all_lines_of_a_second_share_one_allowance(monkeypatch: pytest.MonkeyPatch) -> None:
+    log = BlockedLog()
+    elapsed = [0.0]
+    with monkeypatch.context() as patch:
+        patch.setattr(log_queue, "FLUSH_ALLOWANCE_S", 0.25)
+        patch.setattr(log_queue, "monotonic", lambda: sum(elapsed))
+        patch.setattr(log.queue._changed, "wait_for", lambda _, timeout: elapsed.append(timeout))
+        for _ in range(2):
+            for _ in range(10):
+                print("a line", file=log.queue, flush=True)
+            elapsed.append(1)
+    log.read()
+    assert elapsed == [0, 0.25, 1, 0.25, 1]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(("space", "remains"), [(0, []), (3, ["cut"])])
+def test_a_line_that_is_cut_short_does_not_run_into_the_next(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, restarts: bool, space: int, remains: list[str]
+) -> None:
+    path = tmp_path / "log"
+    path.write_text("first\n")
+    capacity = path.stat().st_size + space
+    with path.open("ab", buffering=0) as file:
+
+        def write_until_full(_: int, data: bytes) -> int:
+            if file.tell() == capacity:
+                raise OSError("the disk is full")
+            return file.write(data[:space])
+
+        write_line = LineWriter(file.fileno(), "utf-8")
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "write", write_until_full)
+            for line in ("cut short", "lost"):
+                with pytest.raises(OSError, match="full"):
+                    write_line(line)
+        if restarts:
+            write_line = LineWriter(file.fileno(), "utf-8")
+        write_line("next")
+        write_line("last")
+    assert path.read_text().splitlines() == ["first", *remains, "next", "last"]
 
 
 def test_other_output_and_an_unexpected_error_pass_through_the_queue(
