@@ -37,7 +37,12 @@ class Authority:
     """
 
     def __init__(
-        self, directory: Path, name: str = "ca", parent: "Authority | None" = None, not_after: float | None = None
+        self,
+        directory: Path,
+        name: str = "ca",
+        parent: "Authority | None" = None,
+        not_after: float | None = None,
+        extensions: str = AUTHORITY_EXTENSIONS,
     ) -> None:
         self.directory = directory
         self.name = name
@@ -46,7 +51,7 @@ class Authority:
         if not self.cert.exists():
             (directory / "issued").touch()
             (directory / "ca.conf").write_text(CONFIGURATION)
-            (parent or self)._sign(name, AUTHORITY_EXTENSIONS, None, not_after or time.time() + 30 * DAY_S)
+            (parent or self)._sign(name, extensions, None, not_after or time.time() + 30 * DAY_S)
 
     def issue(
         self,

@@ -1,4 +1,4 @@
-"""Read the names and dates of the certificates in a file, for warnings and metrics. Trust is left to OpenSSL.
+"""Read the names, dates and extensions of certificates. Signatures and chains are left to OpenSSL.
 
 The ssl module lists only the authorities in a file, and none at all if it cannot decode an extension of one of them.
 """
@@ -15,11 +15,15 @@ PEM_CERTIFICATE = re.compile(rb"-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([
 
 # Tags in DER, the binary encoding of certificates
 VERSION = 0xA0
+EXTENSIONS = 0xA3
 TIME_WITHOUT_CENTURY = 0x17
 TEXT_ENCODINGS = {0x14: "latin-1", 0x1C: "utf-32-be", 0x1E: "utf-16-be"}
 
 LONG_LENGTH = 0x80
 """Marks a byte that gives the size of a length instead of the length itself."""
+
+BASIC_CONSTRAINTS = b"\x55\x1d\x13"
+"""The object identifier of the extension that says whether a certificate is an authority."""
 
 ATTRIBUTE_NAMES = {
     b"\x55\x04\x03": "commonName",
@@ -59,13 +63,27 @@ def read_certificates(file: Path) -> list[Certificate]:
 
 def parse_certificate(file: Path, data: bytes) -> Certificate:
     """Decode the structure in section 4.1 of RFC 5280. Raises ValueError if it is malformed."""
-    certificate, *_ = split_elements(data)
-    signed_part, *_ = split_elements(certificate.content)
-    fields = [field.content for field in split_elements(signed_part.content) if field.tag != VERSION]
+    fields = [field.content for field in split_fields(data) if field.tag != VERSION]
     _serial, _algorithm, _issuer, validity, subject = fields[:5]
     valid_from, expires_at = map(parse_time, split_elements(validity))
     attributes = [attribute for group in split_elements(subject) for attribute in split_elements(group.content)]
     return Certificate(str(file), ", ".join(map(format_attribute, attributes)), valid_from, expires_at)
+
+
+def lacks_basic_constraints(data: bytes) -> bool:
+    """Return whether a certificate has extensions, but not this one. Raises ValueError if it is malformed."""
+    for field in split_fields(data):
+        if field.tag == EXTENSIONS:
+            [extensions] = split_elements(field.content)
+            parts = (split_elements(extension.content) for extension in split_elements(extensions.content))
+            return all(identifier.content != BASIC_CONSTRAINTS for identifier, *_ in parts)
+    return False  # version 1 has no extensions, and etcd accepts such a root too
+
+
+def split_fields(data: bytes) -> Iterator[Element]:
+    certificate, *_ = split_elements(data)
+    signed_part, *_ = split_elements(certificate.content)
+    return split_elements(signed_part.content)
 
 
 def split_elements(data: bytes) -> Iterator[Element]:

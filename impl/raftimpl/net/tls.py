@@ -16,7 +16,7 @@ from time import time
 from typing import Any, NamedTuple, cast
 
 from raftimpl.logs import logger
-from raftimpl.net.certificates import Certificate, read_certificates
+from raftimpl.net.certificates import Certificate, lacks_basic_constraints, read_certificates
 from raftimpl.net.failures import RateLimitedWarning
 
 CLOCK_CHECK_S = 10.0
@@ -134,7 +134,11 @@ class TlsConnection(ssl.SSLObject):
                     self.connected.send(self.outgoing.read())
             raise
         if self.getpeercert():
-            self._note_expiry()
+            # `SSLObject.get_verified_chain` is new in Python 3.13, and omits the dates.
+            chain = self._sslobj.get_verified_chain()  # type: ignore[attr-defined]
+            if len(chain) > 1:  # otherwise, the other side's own certificate is trusted
+                require_authority(chain[-1])
+            self._note_expiry([certificate.get_info() for certificate in chain])
             self._watch_expiry()
 
     def read(self, *arguments: Any) -> Any:
@@ -143,13 +147,10 @@ class TlsConnection(ssl.SSLObject):
             raise ConnectionAbortedError(self._expiry_reason)
         return super().read(*arguments)
 
-    def _note_expiry(self) -> None:
-        # The chain includes the authorities. `SSLObject.get_verified_chain` is new in Python 3.13, and omits the dates.
-        chain = [certificate.get_info() for certificate in self._sslobj.get_verified_chain()]  # type: ignore[attr-defined]
+    def _note_expiry(self, chain: list[dict[str, Any]]) -> None:
         first = min(chain, key=lambda certificate: ssl.cert_time_to_seconds(certificate["notAfter"]))
-        subject = ", ".join(f"{kind}={name}" for part in first["subject"] for kind, name in part)
         self.expires_at = ssl.cert_time_to_seconds(first["notAfter"])
-        self._expiry_reason = f"the certificate '{subject}' expired on {first['notAfter']}"
+        self._expiry_reason = f"the certificate '{subject_of(first)}' expired on {first['notAfter']}"
 
     def _watch_expiry(self) -> None:
         if self.connected is None or self.connected.fileno() < 0:
@@ -174,6 +175,24 @@ class TlsConnection(ssl.SSLObject):
         with suppress(OSError):  # the other side has closed the connection first
             self.warn_expired(self.connected.getpeername()[:2], reason=self._expiry_reason)
             self.connected.shutdown(socket.SHUT_RDWR)
+
+
+def subject_of(certificate: dict[str, Any]) -> str:
+    return ", ".join(f"{kind}={name}" for part in certificate["subject"] for kind, name in part)
+
+
+def require_authority(trusted: Any) -> None:
+    """Raise SSLError if the last certificate of a chain lacks basic constraints, as etcd does.
+
+    OpenSSL requires them only of the other authorities. Its strict mode would also refuse much that etcd accepts.
+    """
+    with suppress(ValueError):  # a malformed certificate is refused too
+        if not lacks_basic_constraints(ssl.PEM_cert_to_DER_cert(trusted.public_bytes())):
+            return
+    problem = f"the trusted certificate '{subject_of(trusted.get_info())}' cannot sign others"
+    error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, f"{problem}: reissue it with basicConstraints=CA:TRUE")
+    error.reason = "CERTIFICATE_VERIFY_FAILED"
+    raise error
 
 
 class SingleUseContext(ssl.SSLContext):

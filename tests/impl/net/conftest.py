@@ -25,7 +25,9 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
         return Authority(directory, f"{name}-ca", authority, not_after).issue(name)
 
     intermediate = Authority(directory, "intermediate-ca", authority)
+    unconstrained = Authority(directory, "unconstrained-ca", extensions="keyUsage=keyCertSign")
     return {
+        "no basic constraints": unconstrained.issue("unconstrained"),
         "intermediate": intermediate.issue("intermediate")._replace(trusted_ca=intermediate.cert),
         "sibling": Authority(directory, "sibling-ca", authority).issue("sibling"),
         "valid": authority.issue("valid"),

@@ -139,6 +139,27 @@ def test_peers_trust_an_intermediate_authority_without_its_root(certificates: Ce
     run(scenario())
 
 
+@pytest.mark.parametrize("event", ["refused a certificate", CANNOT_CONNECT])
+def test_an_authority_needs_basic_constraints(certificates: Certificates, run: Run, logs: Logs, event: str) -> None:
+    valid = certificates["valid"]
+    invalid = certificates["no basic constraints"]
+    refusing = valid._replace(trusted_ca=invalid.trusted_ca)
+    refused = invalid._replace(trusted_ca=valid.trusted_ca)
+    run(fail_to_connect(refusing, refused) if event == CANNOT_CONNECT else fail_to_connect(refused, refusing))
+    [line] = logs.of(event)
+    assert line["error"].startswith("the trusted certificate 'commonName=unconstrained-ca' cannot sign others")
+
+
+def test_a_certificate_that_is_trusted_itself_needs_no_basic_constraints(certificates: Certificates, run: Run) -> None:
+    files = certificates["valid"]._replace(trusted_ca=certificates["valid"].cert)
+
+    async def scenario() -> None:
+        async with pair(files=(files, files)) as (first, second):
+            await exchange_messages(first, second)
+
+    run(scenario())
+
+
 def test_a_sibling_of_the_trusted_authority_cannot_connect(certificates: Certificates, run: Run, logs: Logs) -> None:
     run(fail_to_connect(certificates["sibling"], certificates["intermediate"]))
     assert_logged_once(logs, "refused a certificate", "verify failed", "unknown ca")
