@@ -171,6 +171,9 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
         term: The sender's current term.
         acknowledged_index: If the sender leads, the last entry that the receiver has acknowledged in this term.
         disputes: The sender's own mismatches that no majority has decided.
+        seen_peers: The servers that have ever connected to the sender, and may therefore have a state.
+        learner_rate: If the sender leads and a future voter lags, the bytes and the entries that this learner receives
+            per second. The receiver throttles its writes accordingly.
     """
 
     replica: tuple[int, int]
@@ -183,6 +186,8 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     term: int
     acknowledged_index: int
     disputes: tuple[ReplicaDispute, ...] = ()
+    seen_peers: frozenset[int] = frozenset()
+    learner_rate: tuple[float, float] | None = None
 
 
 decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")

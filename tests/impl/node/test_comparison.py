@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any
+from unittest.mock import patch
 
 import numpy
 import pytest
@@ -15,7 +16,7 @@ from examples.replicated_sqlite import Database
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from raftimpl.node import DiskError, Limits, Reason, RequestRefusedError
+from raftimpl.node import DiskError, Limits, Node, Reason, RequestRefusedError
 from raftimpl.node.driver import comparison
 from raftimpl.node.metrics import NodeCollector
 from raftimpl.node.storage.files import Files
@@ -337,6 +338,29 @@ async def test_a_learner_that_never_started_does_not_prevent_outvoting(hosts: Ho
     b.node.machine.items[0] = 9000
     await asyncio.sleep(12)
     assert diverged(hosts) == with_error(hosts) == "b"
+
+
+@on_hosts
+async def test_a_learner_that_died_before_it_published_its_name_is_awaited(hosts: Hosts) -> None:
+    (a,) = await hosts.begin(Hashed)
+    await a.write(1000)
+    await a.process.call(a.node.add_member("http://b:1", learner=True))
+    hosts.append(learner := Host("b", a.peers | {"b": "http://b:1"}, hosts.network))
+    with patch.object(Node, "_complete_join"):
+        await learner.restart(Hashed, joins=True)
+    assert await learner.items() == [1000]
+    learner.kill()
+    await a.restart()  # only its disk remembers the learner now
+    await asyncio.sleep(5)
+    a.node.machine.items[0] = 9000
+    await a.write(*range(30))
+    copy = await join(hosts, "c", Hashed)
+    await asyncio.sleep(3)
+    assert copy.node.machine.items[0] == 9000
+    assert copy.node.driver.disk.is_copy
+    await a.process.call(a.node.remove_member(learner.node.configuration.me.id))
+    await asyncio.sleep(3)
+    assert not copy.node.driver.disk.is_copy
 
 
 @on_hosts

@@ -217,7 +217,7 @@ async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Ma
     writing.cancel()
 
 
-@pytest.mark.parametrize(("large_at", "small_at"), [(0, 0), thorough(0, 1), thorough(1, 0), thorough(1, 1)])
+@pytest.mark.parametrize(("large_at", "small_at"), [(0, 0), thorough(0, 1), thorough(1, 0), (1, 1)])
 def test_the_throttle_holds_large_writes_and_lets_small_ones_pass(large_at: int, small_at: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -244,10 +244,9 @@ def test_the_throttle_holds_large_writes_and_lets_small_ones_pass(large_at: int,
         with capture_logs() as logs:
             large_writers = [longest_write(large_at, 20_000) for _ in range(3)]
             small_s, *large_s = await asyncio.wait_for(asyncio.gather(longest_write(small_at, 20), *large_writers), 20)
-        share_a_follower = large_at == small_at == 1
-        assert small_s < TIMING.election_timeout * (1.5 if share_a_follower else 0.3)
+        assert small_s < 0.3 * TIMING.election_timeout
         assert TIMING.election_timeout / 2 < max(large_s) < 3 * TIMING.election_timeout
         assert sum("throttles writes" in line["event"] for line in logs) == 1
-        assert cluster[0].latest.backend.measurements().throttled_s > 0
+        assert cluster[large_at].latest.backend.measurements().throttled_s > 0
 
     scenario()

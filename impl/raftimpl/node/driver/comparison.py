@@ -95,6 +95,7 @@ class ReplicaComparison:
         self._has_new_replica = True  # anywhere in the cluster, since this server last proposed a comparison point
         self._proposed_at = -math.inf
         self._reported_at = -math.inf
+        self._learner_rate: tuple[float, float] | None = None
         self._resume_disputes()
         self._publish({})
 
@@ -159,6 +160,12 @@ class ReplicaComparison:
                 disputes.append(replace(dispute, description=OVERWRITTEN, is_final=True))
         self._disk.record_disputes(tuple(disputes))
 
+    def announce_learner_rate(self, rate: tuple[float, float] | None) -> None:
+        """Include the throttle's measurement in the reports. A new value makes them due."""
+        if rate != self._learner_rate:
+            self._learner_rate = rate
+            self._reported_at = -math.inf
+
     def tick(self, state: ServerState, view: MembershipView) -> None:
         """Collect this server's new checksums, renew the verdict, and report to the peers."""
         if self._applier.replica is not self._replica:
@@ -197,6 +204,8 @@ class ReplicaComparison:
             term=state.current_term,
             acknowledged_index=state.match_index[peer] if is_follower else 0,
             disputes=self._disk.disputes,
+            seen_peers=self._disk.seen_peers,
+            learner_rate=self._learner_rate,
         )
         self._transport.send_report(peer, report)
         self._informed.add(peer)
@@ -349,8 +358,9 @@ class ReplicaComparison:
         started has no state, whereas one that is merely unreachable may have the last healthy state.
         """
         unnamed = {number for number, member in view.members.items() if not member.name}
-        never_started = unnamed - self._reports.keys()  # a new member may report before it has published its name
-        started = self._configuration.members - never_started
+        # A new member has a state before it publishes its name, and this server may never have met it.
+        seen = self._disk.seen_peers.union(self._reports, *(report.seen_peers for report in self._reports.values()))
+        started = self._configuration.members - (unnamed - seen)
         is_undisputed = not (self._disputed_peers or self._disk.disputes)
         return any(
             self._is_decisive(group & self._witnesses) or (is_undisputed and group >= started)

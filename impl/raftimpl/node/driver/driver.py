@@ -29,7 +29,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.logs import logger
 from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
 from raftimpl.node.driver.comparison import ReplicaComparison
-from raftimpl.node.driver.inbox import Inbox, bytes_in
+from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
 from raftimpl.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
 from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
@@ -129,7 +129,7 @@ class Driver:
         self.pending_changes = PendingChanges()
         self._batch_timer = BatchTimer(loop, self._wakeup.set)
         self._retry = BatchRetry(loop, timing)
-        self.throttle = CatchUpThrottle(loop, timing, self.state)  # slows writes while a learner falls behind
+        self.throttle = CatchUpThrottle(loop, timing, raft, self.state)  # slows writes while a learner falls behind
         self._transferring = False  # within `move_leader`: the log must not grow while the target catches up
 
         # The state machine
@@ -304,6 +304,8 @@ class Driver:
     def receive_report(self, sender: int, report: ReplicaReport) -> None:
         require_no_lost_entries(self.state, sender, report)
         self.comparison.on_report(sender, report)
+        if sender == self.state.leader_id:
+            self.throttle.on_leader_report(report.learner_rate, self.state.log)
 
     def distrusted(self, by: Mapping[int, str]) -> None:
         """Stop if the servers that still accept this one are not a quorum.
@@ -415,6 +417,7 @@ class Driver:
 
     def _on_new_leader(self) -> None:
         self._retry.on_new_leader()
+        self.throttle.on_leader_report(None, self.state.log)  # a leader of an earlier version may never report
         self._reads.request_again()
         if self.is_leader and self.replica.awaits_cluster_id:  # before any follower can forward a batch
             self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
@@ -430,7 +433,8 @@ class Driver:
     def _step_inbox(self) -> None:
         for queued, clock in self._inbox.take_round():
             input = self._updated(queued)
-            if isinstance(input, core.Receive) and self._must_postpone(input):
+            is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
+            if is_write and self._holds_writes:
                 self._inbox.postpone(input, clock)
             elif (
                 isinstance(input, core.Receive) and adds_writes(self.state, input.message) and self.applier.is_log_full
@@ -501,12 +505,6 @@ class Driver:
     def _holds_writes(self) -> bool:
         """Whether new entries wait, so that another server or the state machine can catch up."""
         return self._transferring or self.applier.is_overloaded
-
-    def _must_postpone(self, input: core.Receive) -> bool:
-        if not isinstance(input.message, core.ForwardedRequest):
-            return False
-        would_overtake = input.sender in self._inbox.postponed_senders  # an overtaken batch is never applied
-        return self._holds_writes or would_overtake or not self.throttle.admit_forwarded(bytes_in(input.message))
 
     def _propose_client_requests(self) -> None:
         """Propose the next batch of writes and send the next ReadIndex request, if the leader is known."""
@@ -587,6 +585,8 @@ class Driver:
         self._writes.expire()
         self._reads.expire()
         self.disk.sync_commit()
+        self.throttle.on_tick(self.membership_view, self.state)
+        self.comparison.announce_learner_rate(self.throttle.learner_rate if self.is_leader else None)
         self.comparison.tick(self.state, self.membership_view)
         self.applier.tick()
         if self._timers.live_leader != self._announced_leader:
@@ -595,5 +595,4 @@ class Driver:
             for guest in needless_guests(self.raft, self.state, self.transport.guests, self._timers.has_answered):
                 self.transport.forget_guest(guest)
         self._retry.on_tick(self.is_leader)
-        self.throttle.on_tick(self.membership_view, self.state)
         self._wakeup.set()  # held writes may continue

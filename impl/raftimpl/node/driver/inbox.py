@@ -18,7 +18,6 @@ class Inbox:
         self._inputs: deque[ClockedInput] = deque()
         self._bytes = 0  # of all commands received since the queue was last empty: a bound for those still in it
         self._postponed: list[ClockedInput] = []
-        self.postponed_senders: set[int] = set()
 
     def __bool__(self) -> bool:
         return bool(self._inputs)
@@ -36,18 +35,16 @@ class Inbox:
         """Remove and yield one round's inputs. Rounds are limited in size, because outputs wait for the whole round."""
         postponed = self._postponed
         self._postponed = []
-        self.postponed_senders.clear()
         yield from postponed  # first, to keep each sender's order
         for _ in range(min(len(self._inputs), self._limits.inputs)):
             yield self._inputs.popleft()
         if not self._inputs:
             self._bytes = 0
 
-    def postpone(self, input: core.Receive, clock: int) -> None:
+    def postpone(self, input: core.Input, clock: int) -> None:
         """Keep a message for the next round. If too many are kept, drop it: its sender retries."""
         if len(self._postponed) < self._limits.inputs:
             self._postponed.append((input, clock))
-            self.postponed_senders.add(input.sender)
 
 
 def bytes_in(message: core.Message) -> int:

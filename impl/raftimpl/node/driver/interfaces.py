@@ -35,6 +35,10 @@ class Disk(Protocol):
     """Whether the replica comes from a peer's snapshot that no majority has confirmed yet."""
 
     @property
+    def seen_peers(self) -> frozenset[int]:
+        """The servers that have ever connected to this one."""
+
+    @property
     def incarnation(self) -> int:
         """How many times the disk has been opened, including now. Durable before the disk is used."""
 

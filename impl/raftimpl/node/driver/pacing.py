@@ -4,7 +4,8 @@ import math
 from asyncio import AbstractEventLoop, TimerHandle
 from collections.abc import Callable
 
-from raftimpl.core.types import Log, ServerState
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Log, Role, ServerState
 from raftimpl.logs import logger
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView, lagging_learner_progress
@@ -82,51 +83,53 @@ class BatchRetry:
 
 
 class CatchUpThrottle:
-    """Slows a leader's writes while a future voter falls behind: under steady writes, it would never catch up.
+    """Slows a server's writes while a future voter falls behind: under steady writes, it would never catch up.
 
-    In each election timeout, the leader may append `WRITE_SHARE` of what the learner received in the previous one. It
-    cannot know whether bytes or round trips limit the learner, so it holds writes only if they exceed that share both
-    in bytes and in entries. Small writes then pass while the learner receives large ones, and a few large writes while
-    it receives many small ones. At least one round per election timeout remains for the clients.
+    The leader measures what the learner receives, and reports it. The log may grow by `WRITE_SHARE` of that. Each
+    server holds the writes of its own clients, because writes cannot overtake each other once they are in batches.
+
+    Nobody knows whether bytes or round trips limit the learner, so writes are held only if they exceed that share both
+    in bytes and in entries. Bytes that fill a message count as a full message of entries, because they need a round
+    trip too. At least one batch per election timeout remains for each server's clients.
 
     Held writes are released one by one, the oldest first. Meanwhile, small writes overtake them by using a reserve.
 
     Attributes:
+        learner_rate: The bytes and the entries that the slowest learner receives per second; None if no learner lags.
         holds_writes: Whether the budget is used up for now.
         throttled_s: The total time during which writes were held.
     """
 
-    def __init__(self, loop: AbstractEventLoop, timing: Timing, state: ServerState) -> None:
+    def __init__(self, loop: AbstractEventLoop, timing: Timing, raft: Raft, state: ServerState) -> None:
         self._loop = loop
         self._timing = timing
+        self._entries_per_byte = raft.max_append_entries / raft.max_append_bytes
         self._sample = state  # at least an election timeout old when the next state is compared with it
         self._sample_periods = 0  # the age of `_sample`, in election timeouts
         self._period_began_at = loop.time()
         self._index_before_period = 0
-        self._received: tuple[float, float] | None = None  # bytes and entries per period; None if no learner lags
         self._used_bytes = 0
         self._counted_index = 0  # the last entry in `_used_bytes`
         self._admitted_bytes = 0  # of the batch that this round is assembling
+        self._proposed_bytes = 0  # of this period's earlier batches, which reach a follower's log only later
+        self._proposed_entries = 0
         self._has_local_turn = True  # whether the next local batch may contain a large write
         self._reserve_bytes = 0.0
         self._held_at: float | None = None  # when the first write since the last tick was held
         self._warned_at = -math.inf
+        self.learner_rate: tuple[float, float] | None = None
         self.holds_writes = False
         self.throttled_s = 0.0
 
     def admit(self, size: int, waited_s: float) -> bool:
         """Return whether a local write of `size` bytes may join this round's batch. If so, charge it to the budget."""
-        if self._received is None:
+        if self.learner_rate is None:
             return True
         is_due = not self._admitted_bytes or waited_s >= OVERDUE_SHARE * self._timing.request_timeout
         if self._has_local_turn and (is_due or not self._is_used_up()):
             self._admitted_bytes += size
             return True
         return self._admit_from_reserve(size)
-
-    def admit_forwarded(self, size: int) -> bool:
-        """Return whether a follower's batch may be appended. It is always due, because it may contain small writes."""
-        return not self.holds_writes or self._admit_from_reserve(size)
 
     def _admit_from_reserve(self, size: int) -> bool:
         size += ENTRY_OVERHEAD_BYTES
@@ -139,27 +142,31 @@ class CatchUpThrottle:
 
     def on_round(self, log: Log) -> None:
         """Charge the entries that a round has appended to the budget."""
-        if self._received is None:
+        if self.learner_rate is None:
             return
         self._used_bytes += bytes_of(log, range(self._counted_index + 1, log.last_index + 1))
         self._counted_index = log.last_index
         if self._admitted_bytes:
             self._has_local_turn = False
+            self._proposed_bytes += self._admitted_bytes
+            self._proposed_entries += 1
         self._admitted_bytes = 0
         self.holds_writes = self._is_used_up()
         if not self.holds_writes:
-            # The turn lasts until it is used, or followers would take every release before a local batch is due.
+            # The turn lasts until it is used, or other servers could take every release before a batch is due here.
             self._has_local_turn = True
 
     def _is_used_up(self) -> bool:
-        assert self._received is not None
+        assert self.learner_rate is not None
         # The budget is released tick by tick, so that no write waits for most of an election timeout.
         elapsed_s = self._loop.time() - self._period_began_at + self._timing.heartbeat_interval
-        share = WRITE_SHARE * elapsed_s / self._timing.election_timeout
-        received_bytes, received_entries = self._received
-        used_bytes = self._used_bytes + self._admitted_bytes
-        used_entries = self._counted_index - self._index_before_period + (1 if self._admitted_bytes else 0)
-        return used_bytes >= share * received_bytes and used_entries >= share * received_entries
+        share = WRITE_SHARE * elapsed_s
+        received_bytes, received_entries = self.learner_rate
+        used_bytes = max(self._used_bytes, self._proposed_bytes) + self._admitted_bytes
+        appended_entries = self._counted_index - self._index_before_period
+        used_entries = max(appended_entries, self._proposed_entries) + (1 if self._admitted_bytes else 0)
+        used_capacity = max(used_entries, used_bytes * self._entries_per_byte)
+        return used_bytes >= share * received_bytes and used_capacity >= share * received_entries
 
     def _report_held_writes(self) -> None:
         if self._held_at is None:
@@ -169,31 +176,51 @@ class CatchUpThrottle:
         self._held_at = None
         if now - self._warned_at >= WARNING_INTERVAL_S:
             self._warned_at = now
-            logger.warning("the leader throttles writes, so that a new member can catch up")
+            logger.warning("this node throttles writes, so that a new member can catch up")
 
     def on_tick(self, view: MembershipView, state: ServerState) -> None:
         self._report_held_writes()
         if self._loop.time() - self._period_began_at >= self._timing.election_timeout:
-            self._measure_learners(view, state)
-            if self._received:
-                # A learner that has just replayed a few small entries seems to have almost no bandwidth.
-                written_bytes = bytes_of(state.log, range(self._index_before_period + 1, state.log.last_index + 1))
-                self._reserve_bytes = RESERVE_SHARE * max(self._received[0], written_bytes)
-            self._used_bytes = 0
-            self._counted_index = state.log.last_index
-            self._index_before_period = state.log.last_index
-            self._period_began_at = self._loop.time()
-            self.holds_writes = False
+            if state.role is Role.LEADER:
+                self._measure_learners(view, state)
+            else:
+                self._take_sample(state)
+            self._begin_period(state.log)
         self.on_round(state.log)
+
+    def on_leader_report(self, learner_rate: tuple[float, float] | None, log: Log) -> None:
+        starts_or_ends = (learner_rate is None) != (self.learner_rate is None)
+        self.learner_rate = learner_rate
+        if starts_or_ends:
+            self._begin_period(log)
+
+    def _begin_period(self, log: Log) -> None:
+        if self.learner_rate:
+            # A learner that has just replayed a few small entries seems to have almost no bandwidth.
+            written_bytes = bytes_of(log, range(self._index_before_period + 1, log.last_index + 1))
+            received_bytes = self.learner_rate[0] * self._timing.election_timeout
+            self._reserve_bytes = RESERVE_SHARE * max(received_bytes, written_bytes)
+        self._used_bytes = 0
+        self._proposed_bytes = 0
+        self._proposed_entries = 0
+        self._counted_index = log.last_index
+        self._index_before_period = log.last_index
+        self._period_began_at = self._loop.time()
+        self._has_local_turn = True
+        self.holds_writes = False
 
     def _measure_learners(self, view: MembershipView, state: ServerState) -> None:
         self._sample_periods += 1
         periods = self._sample_periods
         progress = lagging_learner_progress(view, self._sample, state)
-        if self._received and progress and not any(progress) and periods < MAX_SAMPLE_PERIODS:
+        if self.learner_rate and progress and not any(progress) and periods < MAX_SAMPLE_PERIODS:
             return  # on a narrow link, a single message can take several periods
-        rates = ((bytes_of(state.log, indexes) / periods, len(indexes) / periods) for indexes in progress if indexes)
-        self._received = min(rates, default=None)
+        seconds = periods * self._timing.election_timeout
+        rates = ((bytes_of(state.log, indexes) / seconds, len(indexes) / seconds) for indexes in progress if indexes)
+        self.learner_rate = min(rates, default=None)
+        self._take_sample(state)
+
+    def _take_sample(self, state: ServerState) -> None:
         self._sample = state
         self._sample_periods = 0
 

@@ -1,11 +1,10 @@
-"""How the catch-up throttle divides its budget between the leader's clients and the followers."""
+"""How the catch-up throttle divides its budget between writes, and between servers."""
 
 from unittest.mock import Mock
 
-import pytest
-
+from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import Entry, Log
-from raftimpl.node.driver import pacing
+from raftimpl.node.driver.pacing import CatchUpThrottle
 from raftimpl.node.limits import Timing
 
 LARGE = 10_000
@@ -15,19 +14,42 @@ def log_of(length: int) -> Log:
     return Log(entries=(Entry(1, bytes(LARGE)),) * length)
 
 
-def test_forwarded_writes_cannot_take_the_turn_of_local_ones(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pacing, "lagging_learner_progress", lambda *_: [range(1, 2)])
-    loop = Mock(time=lambda: 0.0)
-    state = Mock(log=log_of(1))
-    throttle = pacing.CatchUpThrottle(loop, Timing(), state)
-    loop.time = lambda: Timing().election_timeout
-    throttle.on_tick(Mock(), state)
+def throttle_for(bytes_per_s: int, entries_per_s: int) -> CatchUpThrottle:
+    throttle = CatchUpThrottle(Mock(time=lambda: 0.0), Timing(), Raft(3), Mock())
+    throttle.on_leader_report((bytes_per_s, entries_per_s), log_of(0))
+    return throttle
 
-    assert throttle.admit_forwarded(LARGE)
-    throttle.on_round(log_of(2))  # no local batch was due in this round
-    assert not throttle.admit_forwarded(LARGE)
+
+def test_other_servers_cannot_take_the_turn_of_local_writes() -> None:
+    throttle = throttle_for(LARGE, 1)
+    throttle.on_round(log_of(1))  # no local batch was due in this round
+    assert throttle.holds_writes
 
     assert throttle.admit(LARGE, waited_s=0)
     assert not throttle.admit(LARGE, waited_s=0)
-    throttle.on_round(log_of(3))
+    throttle.on_round(log_of(2))
     assert not throttle.admit(LARGE, waited_s=0)
+
+
+def test_a_batch_counts_before_it_reaches_the_followers_log() -> None:
+    throttle = throttle_for(10 * LARGE, 30)
+    assert throttle.admit(LARGE, waited_s=0)
+    throttle.on_round(log_of(0))
+    assert not throttle.admit(LARGE, waited_s=0)
+    assert throttle.admit(20, waited_s=0)
+
+
+def test_writes_that_fill_messages_are_held_while_the_learner_replays_small_entries() -> None:
+    throttle = throttle_for(LARGE, 500)
+    assert throttle.admit(MAX_APPEND_BYTES, waited_s=0)
+    throttle.on_round(log_of(0))
+    assert not throttle.admit(MAX_APPEND_BYTES, waited_s=0)
+
+
+def test_the_leaders_report_ends_the_throttle_at_once() -> None:
+    throttle = throttle_for(LARGE, 1)
+    assert throttle.admit(LARGE, waited_s=0)
+    throttle.on_round(log_of(1))
+    throttle.on_leader_report(None, log_of(1))
+    assert not throttle.holds_writes
+    assert throttle.admit(LARGE, waited_s=0)

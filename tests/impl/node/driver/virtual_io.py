@@ -35,6 +35,7 @@ class MemoryDisk:
     divergence: None = None
     disputes: tuple[()] = ()
     is_copy: bool = False
+    seen_peers: frozenset[int] = frozenset()
     _snapshots: dict[bytes, bytes] = field(default_factory=dict)
     _synced_records: int = 0
     _appended: list[Persist] = field(default_factory=list)
