@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from raftproof.adapter.cluster import PAUSE_EVENTS, Executed
 from raftproof.adapter.protocol import MODES, ClusterEvent
 from raftproof.adapter.replay import Schedule
-from raftproof.engine.shrinking import shrink
+from raftproof.delta_debugging import shrink
 from raftproof.findings.budget import LimitReachedError
 
 Attempt = Callable[[Schedule], Schedule | None]

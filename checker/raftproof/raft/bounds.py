@@ -25,7 +25,7 @@ from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
 from raftproof.arguments import checks_arguments
 from raftproof.errors import UsageError
 from raftproof.model import Network
-from raftproof.raft.own_quorums import names_servers, require_rules, with_quorums
+from raftproof.prove.custom_quorums import names_servers, require_rules, with_quorums
 from raftproof.wording import counted
 
 

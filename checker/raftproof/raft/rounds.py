@@ -16,12 +16,12 @@ from raftproof.engine import Event
 from raftproof.engine.behaviour import Execution, TakenEvent
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Envelope
 from raftproof.model.networks import QueuesNetwork
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import command
+from raftproof.randomness import Rng
 from raftspec.quorum import majority
 
 Group = Collection[int]

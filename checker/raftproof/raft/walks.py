@@ -9,7 +9,7 @@ from itertools import chain
 
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.engine import SimulatedProperty, Simulation, simulate
-from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
+from raftproof.engine.simulation.walks import joined, refuse_unless_valid
 from raftproof.model import Property, PropertyKind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.check.deviations import consequence_of, is_deviation
@@ -19,6 +19,7 @@ from raftproof.raft.rules import variant_named
 from raftproof.raft.selection import select_properties
 from raftproof.raft.simulation import RATES, WalkRecorder, statistics
 from raftproof.raft.system import raft_system
+from raftproof.randomness import seed_of_walk
 from raftproof.tasks import Tasks
 
 

@@ -3,10 +3,10 @@
 from raftproof.arguments import require_type
 from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.errors import UsageError
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.labels import ActionLabels, Labels
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
-from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_text, verdict_text
 from raftproof.verdict import HasVerdict, VerificationError
 from raftproof.wrapping import SCREEN_LINES

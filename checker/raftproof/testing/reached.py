@@ -20,11 +20,11 @@ from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError
 from raftproof.findings.budget import LimitReachedError
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
+from raftproof.randomness import Rng
 from raftproof.testing.integration import register_strategy
 from raftproof.testing.records import Delivery, Entry, Figure2Message, Figure2Role, State
 from raftproof.wording import listed

@@ -21,9 +21,9 @@ from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, 
 from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.arguments import checks_arguments
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError, unknown_name
 from raftproof.oracle.steps import Message
+from raftproof.randomness import Rng
 from raftproof.testing.integration import register_strategy
 
 TICKS_CHANCE = 0.15

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from raftproof.engine.shrinking import shrink
+from raftproof.delta_debugging import shrink
 from raftproof.findings.budget import LimitReachedError
 from raftproof.findings.symptoms import Symptom
 from raftproof.threads.generator import USUAL_TIMEOUT

@@ -20,10 +20,10 @@ from raftproof.adapter.tapes.generator import TapePhase
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.adapter.tapes.operations import Tape
 from raftproof.adapter.verdict import AdapterJudgement
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import Symptom
 from raftproof.model import Network
 from raftproof.raft import MUTANTS
+from raftproof.randomness import Rng
 from tests.support.seeds import discover
 
 COMMAND = [sys.executable, "-m", "raftproof.adapter.reference"]

@@ -13,11 +13,11 @@ from raftproof.adapter.protocol import ClusterOptions, StoppedError
 from raftproof.adapter.reference import LeaseFreeServer, ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import Schedule, replay
 from raftproof.adapter.suite.escalation import cut_off_reader
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.kit import Cluster
 from raftproof.oracle.steps import AppendEntries
 from raftproof.oracle.trace.guards import UNCONFIRMED_READ
 from raftproof.raft import MUTANTS
+from raftproof.randomness import Rng
 
 
 def confirming(state: core.ServerState, read: core.PendingRead) -> set[int]:

@@ -22,9 +22,9 @@ from raftproof import (
 )
 from raftproof.budget import SearchProgress, peak_memory
 from raftproof.errors import ModelError, UsageError
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.narrator import Narrator
-from raftproof.report.steps_text import counterexample_text
 
 MODES = ["reference", "abstraction"]
 

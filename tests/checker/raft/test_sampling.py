@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 from raftproof.engine import Result
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.raft import Bounds
 from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SAMPLED, SUITE
 from raftproof.raft.suite.sampling import CHOICES, NOT_DRAWN, SampledCheck, draw_bounds
 from raftproof.raft.suite.selection import select_explorations
+from raftproof.randomness import Rng
 from raftproof.report.counterexample_file import Recorded, recorded, replay
 from tests.checker.cli.test_cli import run
 from tests.checker.prove.code import safe_rules

@@ -15,9 +15,9 @@ from raftproof.raft import MUTANTS, Bounds, raft_system
 from raftproof.raft.liveness.synchrony import liveness_property
 from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import narrated, recorded
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.narration.sentences import message_text
-from raftproof.report.steps_text import counterexample_text
 from raftproof.report.web.page import Page, to_json
 from raftproof.report.web.raft_explorer import RaftExplorer
 from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry

@@ -22,7 +22,7 @@ from raftproof.adapter.schedules.macro_steps import (
     replicate,
     step_down,
 )
-from raftproof.engine.simulation.scheduler import Rng
+from raftproof.randomness import Rng
 
 LEADER, FOLLOWER = "1", "2"
 

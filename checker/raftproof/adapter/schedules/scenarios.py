@@ -23,8 +23,8 @@ from raftproof.adapter.schedules.macro_steps import (
     split,
 )
 from raftproof.adapter.schedules.probes import FOLLOWER, LEADER, deliver_waiting
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.steps import InstallSnapshot, Message
+from raftproof.randomness import Rng
 
 THIRD = "3"
 

@@ -20,9 +20,9 @@ from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.parts import SuspectedStall
 from raftproof.adapter.suite.results import BatchResult, SuiteBatch
 from raftproof.adapter.suite.triage import MAX_VARIANTS
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 from raftproof.oracle.trace.validator import TraceValidator
+from raftproof.randomness import Rng
 
 MAX_RECOVERIES_AFTER_DEVIATION = 3
 """For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""

@@ -21,8 +21,8 @@ from raftproof.adapter.suite.collecting import RunCollector
 from raftproof.adapter.tapes.generator import TapePhase
 from raftproof.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.adapter.tapes.operations import Tape
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.trace.guards import UNCONFIRMED_READ
+from raftproof.randomness import Rng
 
 RECOVERY_SHARE = 0.15
 SEARCH_SHARE = 0.4

@@ -18,8 +18,8 @@ from raftproof.adapter.schedules.scenarios import SCENARIOS, Scenario
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.trials import DeclaredFeature
 from raftproof.adapter.tapes.generator import TapeGenerator
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network
+from raftproof.randomness import Rng
 
 
 class Script(NamedTuple):

@@ -44,12 +44,11 @@ from raftproof.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
 from raftproof.adapter.suite.triage import FaultTriage
 from raftproof.adapter.suite.trials import doubtful_features
 from raftproof.adapter.tapes.corpus import SavedCorpus, to_saved
-from raftproof.engine.simulation.scheduler import Rng
-from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.findings.budget import OUT_OF_TIME, SuiteProgress
 from raftproof.findings.merging import Finding, merge_findings
 from raftproof.findings.symptoms import VIOLATIONS
 from raftproof.oracle.errors import NoResponseError
+from raftproof.randomness import Rng, seed_of_walk
 from raftproof.tasks import BEFORE_WORKER_EXITS, Tasks
 
 Method = Literal["self-check", "scripts", "random", "ticks"]

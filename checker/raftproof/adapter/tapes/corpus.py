@@ -12,9 +12,9 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.adapter.tapes.features import FAMILIES, INPUTS, Count, Sighting
 from raftproof.adapter.tapes.operations import OPERATION_BYTES, Tape
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError
 from raftproof.files import write_file
+from raftproof.randomness import Rng
 from raftproof.saved_files import FileKind, read_saved
 
 CORPUS_NAME = "corpus.json"

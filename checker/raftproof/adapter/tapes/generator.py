@@ -27,7 +27,7 @@ from raftproof.adapter.tapes.operations import (
     TapeOperation,
 )
 from raftproof.adapter.tapes.operations import OperationKind as Do
-from raftproof.engine.simulation.scheduler import Rng
+from raftproof.randomness import Rng
 
 CLUSTER_SIZES: Mapping[tuple[int, int], float] = {
     (3, 0): 12, (3, 1): 10, (2, 1): 4, (1, 2): 2.5, (3, 2): 2.5, (5, 0): 2.5, (4, 0): 1.2, (4, 1): 1.2,

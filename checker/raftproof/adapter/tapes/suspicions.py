@@ -16,7 +16,7 @@ from raftproof.adapter.findings.ingredients import ingredients_of_size
 from raftproof.adapter.protocol import MODES
 from raftproof.adapter.tapes.kits import HANG, KitPlayer, PlayedTape
 from raftproof.adapter.tapes.operations import OperationKind, Tape, TapeOperation
-from raftproof.engine.shrinking import shrink
+from raftproof.delta_debugging import shrink
 from raftproof.findings.budget import LimitReachedError
 
 Do = OperationKind

@@ -15,9 +15,9 @@ from raftproof.model.actions import variables_of
 from raftproof.model.files import MODULE, ModelFile
 from raftproof.raft.coverage.source import new_measurement, reports_of_functions
 from raftproof.report import result_document
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.raft import narrator_for
-from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.system_explorer import Explorer, first_steps_of
 from raftproof.wording import counted

@@ -27,6 +27,7 @@ from raftproof.raft.properties import ABOUT_MAJORITIES, raft_properties
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftproof.report import itf_document, result_document
 from raftproof.report.counterexample_file import narrated, recorded
+from raftproof.report.counterexample_text import counterexample_text, mermaid
 from raftproof.report.coverage import (
     coverage_document,
     coverage_lines,
@@ -37,7 +38,6 @@ from raftproof.report.coverage import (
 )
 from raftproof.report.json_text import json_text
 from raftproof.report.narration.records import Narration
-from raftproof.report.steps_text import counterexample_text, mermaid
 from raftproof.report.svg import svg
 from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.page import Page, html

@@ -7,8 +7,8 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutant_checks import CheckedMutant, MutantsResult
 from raftproof.raft.mutants import Mutant
 from raftproof.report.counterexample_file import narrated
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.document import result_document
-from raftproof.report.steps_text import counterexample_text
 from raftproof.wording import counted, counted_states, listed
 from raftproof.wrapping import wrapped
 

@@ -33,10 +33,10 @@ from raftproof.files import require_writable
 from raftproof.prove import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
 from raftproof.prove.code import theorems as code
 from raftproof.prove.code.quorums import with_quorum_rules
+from raftproof.prove.custom_quorums import names_servers
 from raftproof.prove.liveness import theorems as liveness
 from raftproof.prove.quorum import theorems as quorum
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, load_certificate
-from raftproof.raft.own_quorums import names_servers
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.report.proofs.document import ProofReport
 from raftproof.tasks import Tasks, tasks_on

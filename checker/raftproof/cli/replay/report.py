@@ -6,7 +6,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.liveness.continuations import lifting_text
 from raftproof.raft.rules import describe_variant
 from raftproof.report import counterexample_file
-from raftproof.report.steps_text import counterexample_text
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.text import violation_words
 from raftproof.verdict import Conclusion
 from raftproof.wording import counted, printable

@@ -6,8 +6,7 @@ Varying the rates between walks finds more bugs (Groce et al., "Swarm Testing", 
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from random import Random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raftproof.arguments import checks_arguments
 from raftproof.engine.behaviour import Execution, InputKinds, TakenEvent
@@ -15,8 +14,7 @@ from raftproof.engine.result import Event
 from raftproof.engine.semantics import may_lose
 from raftproof.errors import UsageError
 from raftproof.model import Envelope, Network, System, Value
-
-T = TypeVar("T")
+from raftproof.randomness import Rng
 
 
 @checks_arguments
@@ -84,25 +82,6 @@ class ProposedEvent(NamedTuple):
     event: Event
     position: int | None = None
     """The position of its message among the waiting ones; None for an input or an old message."""
-
-
-class Rng:
-    """Random choices that are the same in all versions of Python."""
-
-    def __init__(self, seed: int) -> None:
-        self._random = Random(seed)
-
-    def chance(self, probability: float) -> bool:
-        return self._random.random() < probability
-
-    def below(self, end: int) -> int:
-        return int(self._random.random() * end)
-
-    def one_of(self, choices: Sequence[T]) -> T:
-        return choices[self.below(len(choices))]
-
-    def weighted(self, weights: Sequence[float]) -> int:
-        return self._random.choices(range(len(weights)), weights)[0]
 
 
 class MessagePool:

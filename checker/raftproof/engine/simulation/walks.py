@@ -7,7 +7,6 @@ each step and state to a `Monitor`. The first walk that violates a property is s
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from hashlib import sha256
 from random import Random
 from typing import Any, Literal, NamedTuple
 
@@ -26,6 +25,7 @@ from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.actions import starting_in, state_constraint_name, variables_of
 from raftproof.model.properties import RAISED
+from raftproof.randomness import seed_of_walk
 from raftproof.verdict import BaseResult, Conclusion, HasVerdict, report_module
 from raftproof.wording import counted
 
@@ -263,13 +263,6 @@ def refuse_unless_valid(properties: Sequence[Property], seed: int, steps: int, w
 def with_random_start(system: System, seed: int) -> System:
     variables = variables_of(system)
     return starting_in(system, Random(seed).choice(variables.starts)) if variables and variables.starts[1:] else system
-
-
-def seed_of_walk(seed: int, number: int) -> int:
-    """Return the seed that repeats walk `number` (from 0) as the first walk of a simulation."""
-    if number == 0:
-        return seed
-    return int.from_bytes(sha256(f"{seed}/{number}".encode()).digest()[:4], "big")
 
 
 class RandomWalk:

@@ -22,7 +22,6 @@ from raftproof.engine.counterexamples import counterexample, execute, explained
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind
 from raftproof.raft.bounds import MAX_COUNT, Bounds
@@ -33,6 +32,7 @@ from raftproof.raft.properties.contract import CLAUSES
 from raftproof.raft.properties.refinement import NAME
 from raftproof.raft.rounds import Group, RandomRounds, kind_of_input
 from raftproof.raft.system import raft_system
+from raftproof.randomness import Rng
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 CONTINUATIONS = 300

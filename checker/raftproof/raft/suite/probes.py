@@ -26,7 +26,6 @@ from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.raft.coverage.tours import TOURS
@@ -40,6 +39,7 @@ from raftproof.raft.rules import Variant, variant_named
 from raftproof.raft.suite.explorations import Exploration
 from raftproof.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SampledRounds
 from raftproof.raft.system import raft_system
+from raftproof.randomness import Rng
 
 RUNS_PER_TERM = 2
 """The number of random runs in a probe, for each term that its bounds allow."""

@@ -24,7 +24,6 @@ from raftproof.engine.monitor import Monitor
 from raftproof.engine.result import blank_result
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.errors import ModelError, UsageError
 from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
 from raftproof.raft.bounds import Bounds
@@ -35,6 +34,7 @@ from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, 
 from raftproof.raft.properties import safety
 from raftproof.raft.rounds import Group, RandomRounds, kind_of_input
 from raftproof.raft.system import raft_system
+from raftproof.randomness import Rng
 
 NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)
 OFTEN = (False, True)

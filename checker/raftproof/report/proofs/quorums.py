@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 from decimal import Decimal
 from fractions import Fraction
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from rich.table import Column
 
@@ -32,6 +32,7 @@ from raftproof.prove.quorum.survival import (
     SplitQuorums,
     down_text,
 )
+from raftproof.report.proofs.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
 from raftproof.report.proofs.document import SYMBOLS, ProofReport, proof_document
 from raftproof.report.proofs.headline import (
     describe_deployment,
@@ -44,9 +45,6 @@ from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.wording import counted, sentence
 from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.properties import ELECTION_SAFETY
-
-if TYPE_CHECKING:
-    from raftproof.raft.demonstrations import Demonstration
 
 MAX_REPEATED_CELL = 10
 
@@ -119,15 +117,7 @@ def assumption_lines(assumptions: Sequence[str], verbose: bool) -> Iterator[str]
     yield from wrapped(f"Not covered: {excluded}. For details, add --verbose.")
 
 
-def find_demonstration(result: RuleResult | DeploymentResult) -> "Demonstration | None":
-    from raftproof.raft import demonstrations  # it loads the model of Raft, which only a refutation needs
-
-    if isinstance(result, RuleResult):
-        return demonstrations.demonstration_of_rule(result)
-    return demonstrations.demonstration_of_deployment(result)
-
-
-def demonstration_lines(found: "Demonstration | None") -> list[str]:
+def demonstration_lines(found: Demonstration | None) -> list[str]:
     """Return the command that shows a safety violation. It is not wrapped, because users copy it."""
     if found is None:
         return ["", *wrapped("No known run of at most nine servers shows a safety violation with this rule.")]
@@ -142,7 +132,7 @@ def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
     progress = result.progress
     breaks_raft = any(outcome.verdict == "refuted" and is_about_raft(outcome) for outcome in result.outcomes)
     needs_command = breaks_raft and not result.has_functions  # a command cannot take a Python function
-    shown = find_demonstration(result) if needs_command else None
+    shown = demonstration_of_rule(result) if needs_command else None
     document = proof_document(
         "quorum",
         result.conclusion,
@@ -235,7 +225,7 @@ def fraction_text(number: Fraction) -> str:
 def deployment_report(result: DeploymentResult, verbose: bool) -> ProofReport:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
-    shown = find_demonstration(result) if breaks_raft else None
+    shown = demonstration_of_deployment(result) if breaks_raft else None
     document = proof_document(
         "deployment",
         result.conclusion,

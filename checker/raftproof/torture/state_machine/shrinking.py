@@ -9,7 +9,7 @@ from typing import Any
 from raftimpl.node import RequestRefusedError
 from raftimpl.node.machine import CommandEncoder
 from raftimpl.steps import result_of
-from raftproof.engine.shrinking import shrink
+from raftproof.delta_debugging import shrink
 from raftproof.errors import UsageError
 from raftproof.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine
 from raftproof.torture.state_machine.replica_checker import FailingRun, ObservedMachine, ReplicaChecker

@@ -19,9 +19,9 @@ from raftproof.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.adapter.tapes.features import Sighting, play_with_features
 from raftproof.adapter.tapes.generator import TapePhase
 from raftproof.adapter.tapes.operations import OperationKind, Tape, TapeOperation
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.kit import Cluster, Host, serve
 from raftproof.model import Network
+from raftproof.randomness import Rng
 
 BYTES = st.integers(0, 255)
 

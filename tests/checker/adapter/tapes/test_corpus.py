@@ -16,7 +16,7 @@ from raftproof.adapter.tapes.generator import TapeGenerator
 from raftproof.adapter.tapes.operations import OperationKind as Do
 from raftproof.adapter.tapes.operations import Tape, TapeOperation
 from raftproof.cli.main import main
-from raftproof.engine.simulation.scheduler import Rng
+from raftproof.randomness import Rng
 from raftproof.tasks import Tasks
 from tests.checker.adapter.adapters import COMMAND, REFERENCE, sampled
 

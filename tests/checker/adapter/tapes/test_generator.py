@@ -12,9 +12,9 @@ from raftproof.adapter.protocol import NO_OPTIONS, Capability, ClusterOptions, C
 from raftproof.adapter.reference import ReferenceServer
 from raftproof.adapter.tapes.generator import TapeGenerator, draw_options
 from raftproof.adapter.tapes.operations import OPERATION_BYTES, OperationKind
-from raftproof.engine.simulation.scheduler import Rng
 from raftproof.kit import Cluster, Host
 from raftproof.model import Network
+from raftproof.randomness import Rng
 from tests.checker.adapter.adapters import Ask, Changed, is_rejected, sampled
 from tests.support.seeds import discover
 

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from raftproof import Deliver, Network, Property, Send, Step, System, check, recoverable
 from raftproof.engine import GlobalState, Mode
 from raftproof.engine.semantics import Semantics
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.narration.narrator import Narrator
-from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_text
 from tests.conftest import cases
 from tests.support.models import tables

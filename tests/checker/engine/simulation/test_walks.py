@@ -35,10 +35,11 @@ from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
-from raftproof.engine.simulation.scheduler import Rng, Scheduler
-from raftproof.engine.simulation.walks import RandomWalk, seed_of_walk
+from raftproof.engine.simulation.scheduler import Scheduler
+from raftproof.engine.simulation.walks import RandomWalk
 from raftproof.errors import UsageError
 from raftproof.model import Property
+from raftproof.randomness import Rng, seed_of_walk
 from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.token_ring import PROPERTIES, RECOVERABLE, token_ring

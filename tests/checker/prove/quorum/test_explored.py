@@ -7,8 +7,8 @@ import pytest
 from raftproof import check
 from raftproof.prove import check_quorum_rule
 from raftproof.raft import Bounds, raft_properties, raft_system
-from raftproof.raft.demonstrations import QuorumSetup, with_a_change
 from raftproof.raft.properties import property_named
+from raftproof.report.proofs.demonstrations import QuorumSetup, with_a_change
 
 NO_CONFLICT = "A conflicting suffix is truncated"
 """If all must vote, there is never a conflict."""

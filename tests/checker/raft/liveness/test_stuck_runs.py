@@ -18,7 +18,7 @@ from raftproof.raft.liveness.stuck_runs import TakenStep, explain_stuck_run, sen
 from raftproof.raft.liveness.synchrony import SynchronousCluster, liveness_property
 from raftproof.raft.process import RaftProcess
 from raftproof.report.counterexample_file import narrated
-from raftproof.report.steps_text import counterexample_text
+from raftproof.report.counterexample_text import counterexample_text
 from raftproof.report.web.page import to_json
 from raftproof.wrapping import wrapped
 

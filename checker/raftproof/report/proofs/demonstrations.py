@@ -6,25 +6,26 @@ Each behaviour is known in advance. The bounds keep just its links and candidate
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.prove import DeploymentResult, RuleResult
+from raftproof.prove.custom_quorums import quorum_test
 from raftproof.prove.quorum.rule_sizes import executed, function_of
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.own_quorums import quorum_test
 from raftspec.properties import ELECTION_SAFETY, LEADER_COMPLETENESS
 
 
 class Demonstration(NamedTuple):
     """An exploration that violates a property."""
 
-    bounds: Bounds
+    options: dict[str, object]
+    """The options of `raftproof check` that set its bounds."""
     violated: str
 
     @property
     def command(self) -> str:
-        return f"raftproof check {self.bounds.as_options()} --property {shlex.quote(self.violated)}"
+        words = [word for name, value in self.options.items() for word in (f"--{name}", str(value))]
+        return shlex.join(["raftproof", "check", *words, "--property", self.violated])
 
 
 class QuorumSetup(NamedTuple):
@@ -36,13 +37,13 @@ class QuorumSetup(NamedTuple):
     spares: int = 0
 
     def two_leaders(self, one: Sequence[int], other: Sequence[int]) -> Demonstration:
-        return Demonstration(self._bounds([one, other], terms=1), ELECTION_SAFETY.name)
+        return Demonstration(self._options([one, other], terms=1), ELECTION_SAFETY.name)
 
     def lost_entry(self, committing: Sequence[int], electing: Sequence[int], changes: int = 0) -> Demonstration:
         """A leader commits an entry, perhaps a change, without some servers. Then these elect one of themselves."""
         stars = [self._with_helpers(committing, electing, changes), electing]
-        bounds = self._bounds(stars, candidates={1: committing[0], 2: electing[0]}, changes=changes)
-        return Demonstration(bounds, LEADER_COMPLETENESS.name)
+        options = self._options(stars, terms=2, changes=changes, candidates=f"1:s{committing[0]},2:s{electing[0]}")
+        return Demonstration(options, LEADER_COMPLETENESS.name)
 
     def _with_helpers(self, group: Sequence[int], others: Sequence[int], changes: int) -> list[int]:
         """Add the others that the first leader needs: for its election, and for the commit before a change.
@@ -55,12 +56,22 @@ class QuorumSetup(NamedTuple):
         groups = [[*group, *others[:count]] for count in range(1, len(others) + 1)]
         return next((each for each in groups if all(test(voters & {*each}, voters) for test in tests)), groups[-1])
 
-    def _bounds(self, stars: Collection[Sequence[int]], **more: Any) -> Bounds:
-        """In each star, the first server has a link to the others."""
+    def _options(
+        self, stars: Collection[Sequence[int]], terms: int, changes: int = 0, candidates: str = ""
+    ) -> dict[str, object]:
+        """Return options that cut every link, except between the first server of each star and its other servers."""
         links = {frozenset((star[0], other)) for star in stars for other in star}
         pairs = combinations(range(self.servers + self.spares), 2)
-        cut = tuple(pair for pair in pairs if frozenset(pair) not in links)
-        return Bounds(**self._asdict(), writes=0, cut=cut, **more)
+        optional = {
+            "changes": changes,
+            "spares": self.spares,
+            "election-rule": self.election_rule,
+            "commit-rule": self.commit_rule,
+            "candidates": candidates,
+            "cut": ",".join(f"s{one}-s{other}" for one, other in pairs if frozenset((one, other)) not in links),
+        }
+        given = {name: value for name, value in optional.items() if value}
+        return {"servers": self.servers, "terms": terms, "writes": 0, "crashes": 0, **given}
 
 
 def demonstration_of_rule(result: RuleResult) -> Demonstration | None:
