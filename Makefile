@@ -59,7 +59,7 @@ lint: $(VENV)/installed-dev
 
 lint-pages:
 	npx --yes --package typescript@5 tsc --noEmit --strict --checkJs --target esnext \
-		checker/raftproof/report/web/static/*.js checker/raftproof/report/web/static/types.d.ts
+		checker/raftproof/narration/static/*.js checker/raftproof/narration/static/types.d.ts
 
 bench: $(VENV)/installed
 	$(BIN)/python -m benchmarks.explore $(BENCH)

@@ -6,7 +6,7 @@ from typing import Literal, assert_never
 import msgspec
 
 from adapters import toolchains
-from raftproof.errors import UsageError, unknown_name
+from raftproof.common.errors import UsageError, unknown_name
 
 ADAPTERS = Path(__file__).parent
 

@@ -10,7 +10,7 @@ from adapters import faulty
 from adapters.catalogue import ADAPTERS, build, describe, library_names
 from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
-from raftproof.errors import RaftproofError, UsageError
+from raftproof.common.errors import RaftproofError, UsageError
 
 USAGE = "python -m adapters [NAME] [--build] [--check] [--fault FAULT]\n       [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
 

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from raftproof.imports import interpreter_command
+from raftproof.common.imports import interpreter_command
 
 Json = dict[str, Any]
 

@@ -19,8 +19,8 @@ from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
-from raftproof.errors import RaftproofError
-from raftproof.imports import interpreter_command
+from raftproof.common.errors import RaftproofError
+from raftproof.common.imports import interpreter_command
 
 ROOT = Path(__file__).parent.parent
 

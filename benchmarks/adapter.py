@@ -17,8 +17,8 @@ ROOT = Path(__file__).parent.parent
 
 COUNTING = """
 import os, sys
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.process import AdapterProcess
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.process import AdapterProcess
 steps = 0
 ask = AdapterProcess.ask
 def counting(self, request):

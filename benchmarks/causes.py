@@ -7,10 +7,10 @@ the specification that it breaks, so a cause is right if its guard belongs to th
 import sys
 from functools import partial
 
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.reference import LeaseFreeServer
+from raftproof.checking.raft import MUTANTS
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.reference import LeaseFreeServer
 from raftproof.kit import Cluster, Json
-from raftproof.raft import MUTANTS
 
 EFFORT = 0.15
 

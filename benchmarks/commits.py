@@ -21,7 +21,7 @@ from raftimpl.core.types import Entry, Persist
 from raftimpl.node import Limits, Node
 from raftimpl.node.bootstrap import configuration_for
 from raftimpl.node.storage.data_dir import DataDir
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 
 TURNS = 40
 COMMITS_PER_TURN = 10

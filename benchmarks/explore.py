@@ -25,9 +25,9 @@ from rich.table import Table
 from tests.support.models.monoraft import monoraft
 
 from raftproof import Property, System, check
-from raftproof.budget import available_cores
-from raftproof.engine import Mode
-from raftproof.raft import Bounds, raft_properties, raft_system
+from raftproof.checking.engine import Mode
+from raftproof.checking.raft import Bounds, raft_properties, raft_system
+from raftproof.common.budget import available_cores
 
 ROOT = Path(__file__).parent.parent
 RUNS = 3
@@ -108,7 +108,7 @@ class Measurement:
 
 def measure_here(model: Model, way: Way) -> Measurement:
     """Explore once in this process. Raises AssertionError unless everything was explored, or as much as was wanted."""
-    import_module("raftproof.engine.jit.compiler")  # imports are not measured
+    import_module("raftproof.checking.engine.jit.compiler")  # imports are not measured
     system, properties = model.build()
     result = check(
         system, properties, mode=way.mode, workers=way.workers, symmetry=way.symmetry, max_states=way.max_states

@@ -13,10 +13,10 @@ from pathlib import Path
 from benchmarks.explore import ROOT, machine
 from benchmarks.terms import measure_check
 
-from raftproof.raft import Bounds
-from raftproof.raft.check.quick_bounds import estimate_seconds
-from raftproof.raft.check.route import new_check
-from raftproof.raft.mutants import MUTANTS
+from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.check.quick_bounds import estimate_seconds
+from raftproof.checking.raft.check.route import new_check
+from raftproof.checking.raft.mutants import MUTANTS
 
 SHORT_COMMANDS = (
     "--servers 3",
@@ -33,7 +33,7 @@ SHORT_COMMANDS = (
 
 def rules_option(mutant: str) -> str:
     """Return the option that passes a mutant as if it were a user's rules."""
-    return f"--rules raftproof.raft.mutants:{MUTANTS[mutant].variant.__name__}"
+    return f"--rules raftproof.checking.raft.mutants:{MUTANTS[mutant].variant.__name__}"
 
 
 def measure_bounds(unit_s: float) -> None:

@@ -22,13 +22,13 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from tests.checker.history.etcd_clients import LONG, etcd_history
-from tests.checker.history.long_histories import Shape
+from tests.checker.judging.history.etcd_clients import LONG, etcd_history
+from tests.checker.judging.history.long_histories import Shape
 
 from adapters.toolchains import go_program
-from raftproof.history import ClientEvent
-from raftproof.history.formats.json_lines import JsonEvent, event_line
-from raftproof.history.values import ResultAtRevision, from_hashable
+from raftproof.judging.history import ClientEvent
+from raftproof.judging.history.formats.json_lines import JsonEvent, event_line
+from raftproof.judging.history.values import ResultAtRevision, from_hashable
 
 MODULE = Path(__file__).parent / "porcupine"
 

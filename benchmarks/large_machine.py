@@ -18,7 +18,7 @@ from typing import Any
 from examples.replicated_sqlite import Database
 
 from raftimpl.node import BlockingNode, Limits
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 
 nodes: list[BlockingNode[Database]] = []
 """The one node of a worker process."""

@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from adapters.toolchains import python_command
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 
 COUNTERS = Path(__file__).with_name("counters")
 CLIENTS = (1, 64, 1_000)

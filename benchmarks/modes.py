@@ -12,7 +12,7 @@ from statistics import median
 
 from benchmarks.explore import ROOT, machine
 
-from raftproof.engine import MODES
+from raftproof.checking.engine import MODES
 
 RUNS = 5
 

@@ -33,12 +33,12 @@ from unittest.mock import patch
 
 from raftimpl.core import flow, members, raft, types
 from raftproof import Result
-from raftproof.budget import available_cores
-from raftproof.prove.code import theorems
-from raftproof.raft.check.route import RaftCheck
-from raftproof.raft.process import RaftProcess
-from raftproof.raft.rules import code_of
-from raftproof.raft.suite import SUITE, Exploration
+from raftproof.checking.raft.check.route import RaftCheck
+from raftproof.checking.raft.process import RaftProcess
+from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.suite import SUITE, Exploration
+from raftproof.common.budget import available_cores
+from raftproof.proving.code import theorems
 from raftspec.properties import LIVENESS, MESSAGES_KEEP_THEIR_LIMITS, RECOVERY
 
 SURVIVORS = Path(__file__).with_name("mutation_survivors.toml")

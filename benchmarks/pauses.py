@@ -22,15 +22,15 @@ from raftimpl.node.limits import Timing
 from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
 from raftimpl.timers import Timers, TimerState
+from raftproof.checking.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
 from raftproof.cli.options import parse_directed_cut
-from raftproof.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
-from raftproof.torture.simulated import server as simulated
-from raftproof.torture.simulated.disk import SimulatedDataDir
-from raftproof.torture.simulated.faults import pause_for
-from raftproof.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import NAMES, VirtualServer, initial_member_options
-from raftproof.torture.simulated.virtual_time import run
-from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+from raftproof.serving.torture.simulated import server as simulated
+from raftproof.serving.torture.simulated.disk import SimulatedDataDir
+from raftproof.serving.torture.simulated.faults import pause_for
+from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
+from raftproof.serving.torture.simulated.server import NAMES, VirtualServer, initial_member_options
+from raftproof.serving.torture.simulated.virtual_time import run
+from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 
 MAX_OUTAGE_S = 50
 OBSERVED_S = 10

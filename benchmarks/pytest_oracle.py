@@ -20,7 +20,7 @@ from hypothesis.strategies import SearchStrategy
 from tests.checker.testing.planted import HANDLER_BUGS, handler
 
 from raftproof.bundle.projects import write_project
-from raftproof.raft import MUTANTS
+from raftproof.checking.raft import MUTANTS
 from raftproof.testing import Delivery, assert_allowed, assert_follows_raft, deliveries, schedules
 
 PLAIN_MUTANTS = (

@@ -14,8 +14,8 @@ from statistics import fmean, stdev
 from tests.support.lasting_faults import TOPOLOGIES, observe
 
 from raftimpl.core.raft import Raft
-from raftproof.cli.fault_tolerance.scenario import parse_scenario
-from raftproof.raft.liveness.forecast import FaultScenario, Forecaster
+from raftproof.checking.raft.liveness.forecast import FaultScenario, Forecaster
+from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
 
 SCENARIOS = TOPOLOGIES | {
     "`--down 0`": parse_scenario(down="0"),

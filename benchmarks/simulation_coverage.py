@@ -27,8 +27,8 @@ def main() -> int:
     has_problems = False
     with coverage.collect():
         # Imported only now, so that the definitions in the node's modules count as executed.
-        from raftproof.torture.runs import TorturePlan
-        from raftproof.torture.series import run_without_files
+        from raftproof.serving.torture.runs import TorturePlan
+        from raftproof.serving.torture.series import run_without_files
 
         for seed in range(options.seed, options.seed + options.runs):
             run = run_without_files(TorturePlan(seed))

@@ -22,7 +22,7 @@ FIRST = 1_000
 
 JUDGE = """
 import json, resource, sys, time
-from raftproof.oracle.trace.api import judge_trace
+from raftproof.judging.trace.api import judge_trace
 started = time.process_time()
 judgement = judge_trace("-", "etcd")
 memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
@@ -59,7 +59,7 @@ def measured(name: str, trace: Any) -> Measurement:
 
 def generated(events: int) -> Measurement:
     """Judge a generated trace while it is generated."""
-    command = [sys.executable, "-m", "tests.checker.oracle.trace.steady", str(events)]
+    command = [sys.executable, "-m", "tests.checker.judging.trace.steady", str(events)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=ROOT) as generator:
         return measured("generated", generator.stdout)
 

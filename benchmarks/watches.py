@@ -15,7 +15,7 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
-from tests.checker.history.watches.reports import (
+from tests.checker.judging.history.watches.reports import (
     TIMED_OUT,
     Json,
     ReferenceStore,
@@ -26,7 +26,7 @@ from tests.checker.history.watches.reports import (
     write_report,
 )
 
-from raftproof.history import judge_history
+from raftproof.judging.history import judge_history
 
 OPERATIONS = 10_000
 RUNS = 5

@@ -18,7 +18,7 @@ from raftproof.cli.catalogue import COMMANDS
 from raftproof.cli.exits import VIOLATED
 from raftproof.cli.help import program_help
 from raftproof.cli.main import main, parser_of
-from raftproof.wrapping import DEFAULT_COLUMNS
+from raftproof.common.report.wrapping import DEFAULT_COLUMNS
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")

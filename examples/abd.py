@@ -10,7 +10,7 @@ import sys
 from typing import NamedTuple
 
 from raftproof import DEFER, Network, Send, Step, System, check, describe
-from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
+from raftproof.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 
 class State(NamedTuple):

@@ -10,7 +10,7 @@ import sys
 from typing import NamedTuple
 
 from raftproof import Deliver, Network, Send, Step, System, check, describe, eventually
-from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
+from raftproof.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 HEAD, MIDDLE, TAIL = range(3)
 

@@ -14,8 +14,8 @@ from msgspec.structs import asdict, replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import Step, sometimes
-from raftproof.raft import Bounds, raft_system, safety
-from raftproof.raft.process import Crash, RaftProcess
+from raftproof.checking.raft import Bounds, raft_system, safety
+from raftproof.checking.raft.process import Crash, RaftProcess
 
 # The lost disk counts as the one crash. No client writes are needed, because each leader appends a no-op entry.
 BOUNDS = Bounds(servers=3, terms=2, writes=0, crashes=1)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from raftproof.verdict import HasVerdict
+from raftproof.common.verdict import HasVerdict
 from tests.support.truth import guarded_bool
 
 THOROUGH = bool(os.environ.get("THOROUGH"))

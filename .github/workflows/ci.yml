@@ -73,5 +73,5 @@ jobs:
       - run: python -m venv --without-pip build/library && pip --python build/library/bin/python install ./impl
       - run: LIBRARY_PYTHON="$PWD/build/library/bin/python" .venv/bin/python -m pytest tests/system/library -m "not thorough"
       - run: >-
-          .venv/bin/python -m pytest tests/checker/torture/state_machine
+          .venv/bin/python -m pytest tests/checker/serving/torture/state_machine
           tests/impl/node/test_{api,blocking,disk_machine,operations}.py -m "not thorough"

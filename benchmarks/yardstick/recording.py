@@ -15,12 +15,12 @@ from typing import Any
 import msgspec
 from benchmarks.yardstick.schemata import Mutant, Schemata
 
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import BEGIN, Adapter, ClusterEvent, ClusterOptions, ClusterSetup
-from raftproof.adapter.replay import Schedule
-from raftproof.errors import UsageError
-from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
+from raftproof.common.errors import UsageError
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import BEGIN, Adapter, ClusterEvent, ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
 
 EVENT_NUMBER_OFFSET = 1_000_000
 """A recovery names its writes and reads after its event numbers. These names must differ from all recorded ones."""

@@ -8,8 +8,8 @@ from typing import Literal, get_args
 import msgspec
 from benchmarks.yardstick.schemata import Mutant
 
-from raftproof.errors import UsageError
-from raftproof.files import read_file
+from raftproof.common.errors import UsageError
+from raftproof.common.files import read_file
 
 FindingKind = Literal["rejected", "hang", "unsafe deviation", "other deviation", "adapter error"]
 """From the most to the least serious. An adapter error is an invalid response, or a run that cannot begin."""

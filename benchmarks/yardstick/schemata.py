@@ -17,7 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from adapters import toolchains
-from raftproof.errors import UsageError
+from raftproof.common.errors import UsageError
 
 GO_TOOLS = Path(__file__).with_name("go")
 

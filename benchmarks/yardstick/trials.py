@@ -18,12 +18,12 @@ from benchmarks.yardstick.recording import (
 from benchmarks.yardstick.results import Budget, FindingKind, MutantFinding, Outcome, Stage
 from benchmarks.yardstick.schemata import Mutant, Schemata
 
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.findings.reproductions import deviation_symptoms, violation_symptom
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.replay import END_OF_RUN, Schedule, replay
-from raftproof.adapter.suite.rounds import METHODS
-from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, DeviationKind, Symptom
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.findings.reproductions import deviation_symptoms, violation_symptom
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.replay import END_OF_RUN, Schedule, replay
+from raftproof.judging.adapter.suite.rounds import METHODS
+from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, DeviationKind, Symptom
 from raftproof.oracle.errors import NoResponseError
 
 JUDGED_METHODS = [method for method in METHODS if method != "self-check"]

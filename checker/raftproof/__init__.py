@@ -22,23 +22,13 @@ from numbers import Integral
 from typing import TYPE_CHECKING
 
 import raftspec
-from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
-from raftproof.imports import lazy_exports
-from raftproof.verdict import Conclusion, Verdict, VerificationError
-from raftproof.version import __version__
+from raftproof.common.errors import FormatError, ModelError, RaftproofError, UsageError
+from raftproof.common.imports import lazy_exports
+from raftproof.common.verdict import Conclusion, Verdict, VerificationError
+from raftproof.common.version import __version__
 
 if TYPE_CHECKING:
-    from raftproof.adapter import (
-        AdapterJudgement,
-        AdapterResult,
-        ScriptedCluster,
-        check_adapter,
-        judge_adapter,
-        replay_schedule,
-        scripted,
-        write_baseline,
-    )
-    from raftproof.engine import (
+    from raftproof.checking.engine import (
         Counterexample,
         Faults,
         Limit,
@@ -50,8 +40,25 @@ if TYPE_CHECKING:
         check,
         simulate,
     )
-    from raftproof.history import judge_history
-    from raftproof.judgement import Judgement
+    from raftproof.checking.explorer import explorer, html_report
+    from raftproof.checking.raft import Bounds, Raft, check_raft, raft_system
+    from raftproof.checking.report import StateGraph, assert_holds, describe, state_graph
+    from raftproof.judging.adapter import (
+        AdapterJudgement,
+        AdapterResult,
+        ScriptedCluster,
+        check_adapter,
+        judge_adapter,
+        replay_schedule,
+        scripted,
+        write_baseline,
+    )
+    from raftproof.judging.history import judge_history
+    from raftproof.judging.judgement import Judgement
+    from raftproof.judging.threads.api import judge_threads, replay_threads
+    from raftproof.judging.threads.lab import CourseJudgement, judge_lab, replay_lab, run_course_tests
+    from raftproof.judging.threads.verdict import ThreadsJudgement
+    from raftproof.judging.trace.api import judge_trace
     from raftproof.model import (
         DEFER,
         FORBID,
@@ -78,8 +85,7 @@ if TYPE_CHECKING:
         shared_variables,
         sometimes,
     )
-    from raftproof.oracle.trace.api import judge_trace
-    from raftproof.prove import (
+    from raftproof.proving import (
         Deployment,
         check_deployment,
         check_quorum_rule,
@@ -91,12 +97,6 @@ if TYPE_CHECKING:
         read_zones,
         smallest_deployment,
     )
-    from raftproof.raft import Bounds, Raft, check_raft, raft_system
-    from raftproof.report import StateGraph, assert_holds, describe, state_graph
-    from raftproof.report.web import explorer, html_report
-    from raftproof.threads.api import judge_threads, replay_threads
-    from raftproof.threads.lab import CourseJudgement, judge_lab, replay_lab, run_course_tests
-    from raftproof.threads.verdict import ThreadsJudgement
 
 __all__ = [
     "DEFER",
@@ -185,17 +185,17 @@ __all__ = [
 
 _PACKAGES = (
     "model",
-    "engine",
-    "raft",
-    "report",
-    "judgement",
-    "history",
-    "oracle.trace.api",
-    "adapter",
-    "threads.api",
-    "threads.lab",
-    "prove",
-    "report.web",
+    "checking.engine",
+    "checking.raft",
+    "checking.report",
+    "judging.judgement",
+    "judging.history",
+    "judging.trace.api",
+    "judging.adapter",
+    "judging.threads.api",
+    "judging.threads.lab",
+    "proving",
+    "checking.explorer",
 )
 """Where to look for a public name; the packages that are slow to import come last."""
 

@@ -25,11 +25,11 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
-    from raftproof.adapter.starting import AdapterOrCommand
-    from raftproof.history import ClientEvent
-    from raftproof.judgement import Judgement
-    from raftproof.lines import Record
-    from raftproof.torture.state_machine import MachineResult
+    from raftproof.common.lines import Record
+    from raftproof.judging.adapter.starting import AdapterOrCommand
+    from raftproof.judging.history import ClientEvent
+    from raftproof.judging.judgement import Judgement
+    from raftproof.serving.torture.state_machine import MachineResult
 
 J = TypeVar("J", bound="Judgement")
 
@@ -62,7 +62,7 @@ class Judge:
             The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
-        from raftproof.history import judge_history
+        from raftproof.judging.history import judge_history
 
         return judged(lambda: judge_history(source, **options), allow_inconclusive)
 
@@ -80,7 +80,7 @@ class Judge:
             The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
-        from raftproof.oracle.trace.api import judge_trace
+        from raftproof.judging.trace.api import judge_trace
 
         return judged(lambda: judge_trace(source, **options), allow_inconclusive)
 
@@ -159,7 +159,7 @@ class Judge:
 def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
     """Return a judgement, or let the test fail with the report."""
     __tracebackhide__ = True
-    from raftproof.errors import RaftproofError
+    from raftproof.common.errors import RaftproofError
 
     try:
         judgement = judge()
@@ -216,12 +216,12 @@ def judge_fixture() -> Judge:
 def torture_machine_fixture() -> Callable[..., MachineResult]:
     """Test a state machine under faults: `torture_machine(JobQueue, commands)`. A violation lets the test fail.
 
-    The arguments are those of `raftproof.torture.state_machine.torture_machine`.
+    The arguments are those of `raftproof.serving.torture.state_machine.torture_machine`.
     """
 
     def torture(*arguments: Any, **options: Any) -> MachineResult:
         __tracebackhide__ = True
-        from raftproof.torture.state_machine import torture_machine
+        from raftproof.serving.torture.state_machine import torture_machine
 
         result = torture_machine(*arguments, **options)
         if not result.conclusion.is_positive:

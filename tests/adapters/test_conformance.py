@@ -14,8 +14,10 @@ from typing import Any, TypeVar, get_args
 import pytest
 
 from adapters import toolchains
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import (
+from raftproof.bundle.projects import LANGUAGES
+from raftproof.common.version import __version__
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import (
     AdapterResponse,
     Capability,
     ClusterOptions,
@@ -23,9 +25,7 @@ from raftproof.adapter.protocol import (
     EventKind,
     ask_adapter,
 )
-from raftproof.bundle.projects import LANGUAGES
 from raftproof.oracle.steps import LogChange, TracedEntry, TraceDisk, TraceStep
-from raftproof.version import __version__
 from tests.conftest import ROOT
 from tests.support.toolchains import building
 

@@ -12,16 +12,16 @@ from pathlib import Path
 import pytest
 
 from adapters import catalogue
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
-from raftproof.adapter.replay import Schedule
-from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.bundle.projects import STYLES
-from raftproof.report.findings.adapters import adapter_report
-from raftproof.report.findings.text import report_text
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
+from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.text import report_text
 from tests.adapters.test_exceptions import build_programs
-from tests.checker.adapter.adapters import replayed
+from tests.checker.judging.adapter.adapters import replayed
 from tests.support import toolchains
 
 LIBRARY_FILES = {"python": "raft.py", "javascript": "raft.js", "java": "Raft.java"}

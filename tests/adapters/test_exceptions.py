@@ -12,7 +12,7 @@ from contextlib import closing
 import pytest
 
 from adapters import toolchains
-from raftproof.adapter.process import AdapterProcess
+from raftproof.judging.adapter.process import AdapterProcess
 from tests.conftest import ROOT
 from tests.support.toolchains import building
 

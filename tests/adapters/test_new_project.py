@@ -11,9 +11,9 @@ from zipfile import ZipFile
 import pytest
 import yaml
 
-from raftproof.adapter.findings.baseline import HEADING
 from raftproof.bundle.projects import LANGUAGES, STYLES, render_project
 from raftproof.cli.main import main
+from raftproof.judging.adapter.findings.baseline import HEADING
 from tests.conftest import ROOT
 from tests.support import toolchains
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.protocol import AdapterError
+from raftproof.judging.adapter.protocol import AdapterError
 from tests.adapters.test_conformance import SLOW_TO_BUILD, Probe, appended, build_probe
 from tests.conftest import ROOT
 from tests.support.toolchains import building

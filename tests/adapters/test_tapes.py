@@ -8,16 +8,16 @@ from typing import get_args
 import pytest
 from hypothesis import given, settings
 
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.capabilities import capabilities_of
-from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import EventKind
-from raftproof.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.adapter.tapes.kits import KitPlayer
-from raftproof.adapter.tapes.operations import Tape
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import EventKind
+from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.judging.adapter.tapes.kits import KitPlayer
+from raftproof.judging.adapter.tapes.operations import Tape
 from tests.adapters.test_templates import built_without
-from tests.checker.adapter.tapes.support import tapes
+from tests.checker.judging.adapter.tapes.support import tapes
 from tests.support.toolchains import adapter
 
 pytestmark = pytest.mark.thorough

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from adapters.catalogue import ADAPTERS
-from raftproof.adapter import check_adapter, judge_adapter
-from raftproof.adapter.duties.catalogue import COMMON_DUTIES
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import ask_adapter
 from raftproof.bundle.projects import LANGUAGES
-from raftproof.raft import Bounds
+from raftproof.checking.raft import Bounds
+from raftproof.judging.adapter import check_adapter, judge_adapter
+from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import ask_adapter
 from tests.support import toolchains
 
 pytestmark = pytest.mark.thorough

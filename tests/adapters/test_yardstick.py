@@ -16,10 +16,10 @@ from benchmarks.yardstick.results import Budget, Outcome, read_results
 from benchmarks.yardstick.schemata import Mutant, Schemata, build_schemata, draw_sample
 from benchmarks.yardstick.trials import Trials, form_groups
 
-from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.replay import Schedule, replay
-from tests.checker.adapter.adapters import random_run
+from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import Schedule, replay
+from tests.checker.judging.adapter.adapters import random_run
 from tests.conftest import ROOT
 from tests.support.toolchains import building, missing
 

@@ -25,21 +25,21 @@ from raftproof import (
     smallest_deployment,
     sometimes,
 )
+from raftproof.checking.engine import PropertyResult, SimulatedProperty
+from raftproof.checking.engine.simulation.walks import SimulatedVerdict
+from raftproof.checking.raft import Bounds, raft_properties, raft_system
 from raftproof.cli.exits import DEVIATES, SUCCESS, VIOLATED, exit_code
-from raftproof.engine import PropertyResult, SimulatedProperty
-from raftproof.engine.simulation.walks import SimulatedVerdict
-from raftproof.history import ClientEvent
-from raftproof.judgement import Deviation, Judgement, Violation
+from raftproof.common.verdict import MAX_REPR_LENGTH, BaseResult, Conclusion, HasVerdict, Verdict
+from raftproof.judging.history import ClientEvent
+from raftproof.judging.judgement import Deviation, Judgement, Violation
 from raftproof.model import PropertyKind
-from raftproof.prove import CodeProof, SafetyProof, TheoremResult
-from raftproof.prove.code.theorems import CodeOutcome
-from raftproof.prove.liveness.theorems import CLAIM as LIVENESS_CLAIM
-from raftproof.prove.quorum.smallest import Placement
-from raftproof.prove.results import ProofResult
-from raftproof.raft import Bounds, raft_properties, raft_system
-from raftproof.verdict import MAX_REPR_LENGTH, BaseResult, Conclusion, HasVerdict, Verdict
+from raftproof.proving import CodeProof, SafetyProof, TheoremResult
+from raftproof.proving.code.theorems import CodeOutcome
+from raftproof.proving.liveness.theorems import CLAIM as LIVENESS_CLAIM
+from raftproof.proving.quorum.smallest import Placement
+from raftproof.proving.results import ProofResult
 from raftspec.proof import RAFT
-from tests.checker.test_verdict import EXAMPLES, INHERIT_THEIR_CONCLUSION, PROVED
+from tests.checker.common.test_verdict import EXAMPLES, INHERIT_THEIR_CONCLUSION, PROVED
 
 pytest_plugins = ["pytester"]
 

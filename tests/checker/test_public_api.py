@@ -12,11 +12,11 @@ import pytest
 import raftimpl
 import raftproof
 import raftspec
-from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.checking.raft.rules import variant_named
 from raftproof.cli.catalogue import commands_in
+from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.pytest_plugin import Judge
-from raftproof.raft.rules import variant_named
-from tests.checker.threads.lab.bugs import LAB
+from tests.checker.judging.threads.lab.bugs import LAB
 from tests.conftest import ROOT
 from tests.support.toolchains import supported_go
 

@@ -7,15 +7,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftproof.adapter import AdapterJudgement, replay_schedule
-from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, StoppedError
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.replay import Schedule
-from raftproof.errors import FormatError
-from raftproof.report.findings.adapters import adapter_report
-from raftproof.report.findings.page import report_page
-from raftproof.report.findings.text import report_text
-from tests.checker.adapter.adapters import replayed, responding, sampled, two_leaders
+from raftproof.common.errors import FormatError
+from raftproof.judging.adapter import AdapterJudgement, replay_schedule
+from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterSetup, StoppedError
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.page import report_page
+from raftproof.judging.report.text import report_text
+from tests.checker.judging.adapter.adapters import replayed, responding, sampled, two_leaders
 from tests.support.fuzzing import fuzz
 
 

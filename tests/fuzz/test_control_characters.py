@@ -19,12 +19,12 @@ from raftimpl import logs
 from raftimpl.node.configuration import Url, initial_members
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.files import Files
-from raftproof.adapter import replay_schedule
 from raftproof.cli import main
 from raftproof.cli.exits import INTERNAL_ERROR
 from raftproof.cli.progress import ERASE_LINE, status_on_stderr
 from raftproof.cli.terminal import escaping_output
-from raftproof.report.tables import plain_table, table_text
+from raftproof.common.report.tables import plain_table, table_text
+from raftproof.judging.adapter import replay_schedule
 from tests.conftest import ROOT
 from tests.fuzz.test_adapters import Recorder
 from tests.fuzz.test_traces import raftproof_trace
@@ -135,7 +135,7 @@ def test_inventories(option: list[str], run: Run, tmp_path: Path) -> None:
 @pytest.fixture
 def adapter(monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.setattr("raftproof.cli.judge.findings.keep_findings_on_sigterm", lambda: None)
-    return shlex.join([sys.executable, "-m", "raftproof.adapter.reference", "--mutant", "half-rounded-down"])
+    return shlex.join([sys.executable, "-m", "raftproof.judging.adapter.reference", "--mutant", "half-rounded-down"])
 
 
 @pytest.mark.thorough

@@ -5,11 +5,11 @@ from collections.abc import Callable
 import pytest
 
 from raftproof.cli import options
-from raftproof.cli.prove_quorum.documents import ClusterDocuments
-from raftproof.cli.prove_quorum.sources import add_inventory
-from raftproof.errors import RaftproofError
-from raftproof.prove.quorum.formulas.rule_text import RuleText
-from tests.checker.cli.test_prove_inventory import MEMBER_TABLE, MEMBER_TEXT
+from raftproof.cli.prove.quorum.documents import ClusterDocuments
+from raftproof.cli.prove.quorum.sources import add_inventory
+from raftproof.common.errors import RaftproofError
+from raftproof.proving.quorum.formulas.rule_text import RuleText
+from tests.checker.cli.prove.test_prove_inventory import MEMBER_TABLE, MEMBER_TEXT
 from tests.conftest import ROOT
 from tests.support.fuzzing import fuzz
 

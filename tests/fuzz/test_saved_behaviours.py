@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
+from raftproof.checking.report import counterexample_file
 from raftproof.cli.main import main
-from raftproof.errors import RaftproofError
-from raftproof.report import counterexample_file
+from raftproof.common.errors import RaftproofError
 from tests.support.fuzzing import fuzz
 
 

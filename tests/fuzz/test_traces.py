@@ -7,13 +7,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftproof.adapter.protocol import ClusterSetup
-from raftproof.adapter.recovery import recover
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.errors import FormatError
-from raftproof.oracle.trace.api import judge_trace
-from raftproof.oracle.trace.formats import FormatName
-from tests.checker.adapter.adapters import random_run
+from raftproof.common.errors import FormatError
+from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.recovery import recover
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.trace.api import judge_trace
+from raftproof.judging.trace.formats import FormatName
+from tests.checker.judging.adapter.adapters import random_run
 from tests.conftest import ROOT, THOROUGH
 from tests.support.extreme_numbers import changed_values
 from tests.support.fuzzing import fuzz

@@ -9,7 +9,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.node.limits import Limits
 from raftimpl.timers import Timers, TimerState
-from raftproof.torture.simulated.virtual_time import run
+from raftproof.serving.torture.simulated.virtual_time import run
 from tests.impl.node.driver.cluster import Nodes
 
 RAFT = Raft(3)

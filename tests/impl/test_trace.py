@@ -29,9 +29,9 @@ from raftimpl.core.types import (
 )
 from raftimpl.trace import known_at_crash_point, message_record, start_record, step_record, text_of
 from raftproof.cli.main import main
+from raftproof.judging.trace.api import judge_trace
 from raftproof.oracle import steps
 from raftproof.oracle.steps import Message
-from raftproof.oracle.trace.api import judge_trace
 from tests.impl.core.strategies import MESSAGES
 from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover

@@ -8,24 +8,24 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof.prove.safety.executions import ActionStep, GuardError, SpecExecution, usual_operation
-from raftproof.prove.safety.finite import state_propositions
+from raftproof.proving.safety.executions import ActionStep, GuardError, SpecExecution, usual_operation
+from raftproof.proving.safety.finite import state_propositions
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.proof import RAFT
 from raftspec.universe import Entry, VoterSets, cluster
-from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
-from tests.checker.prove.safety.controls.counterexamples import (
+from tests.checker.proving.safety.controls.cluster import Cluster, broken, broken_by_last_step
+from tests.checker.proving.safety.controls.counterexamples import (
     counterexample,
     first_broken,
     in_universe,
     performed,
     safety_properties,
 )
-from tests.checker.prove.safety.controls.enabled import Enabled
-from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant, mutant_named
-from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script, figure_8, voters
-from tests.checker.prove.safety.controls.walks import Walker, is_taken
+from tests.checker.proving.safety.controls.enabled import Enabled
+from tests.checker.proving.safety.controls.mutants import MUTANTS, Mutant, mutant_named
+from tests.checker.proving.safety.controls.scripts import SCRIPTS, Script, figure_8, voters
+from tests.checker.proving.safety.controls.walks import Walker, is_taken
 from tests.conftest import cases
 from tests.support.marks import thorough, thorough_except
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.prove.safety.obligations import is_affected
+from raftproof.proving.safety.obligations import is_affected
 from raftspec.logic import (
     TRUE,
     Action,
@@ -46,15 +46,15 @@ from raftspec.raft import (
     voted,
 )
 from raftspec.universe import cluster
-from tests.checker.prove.safety.controls.changing import (
+from tests.checker.proving.safety.controls.changing import (
     with_assignments,
     with_guard,
     without_assignment,
     without_axiom,
     without_guard,
 )
-from tests.checker.prove.safety.controls.harmless import HARMLESS
-from tests.checker.prove.safety.controls.mutants import MUTANTS, mutant_named
+from tests.checker.proving.safety.controls.harmless import HARMLESS
+from tests.checker.proving.safety.controls.mutants import MUTANTS, mutant_named
 
 REAL_OR_MESSAGE = (FunctionKind.PERSISTENT, FunctionKind.VOLATILE, FunctionKind.MESSAGE)
 

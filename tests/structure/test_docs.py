@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.self_check import QUESTIONS
+from raftproof.checking.raft import MUTANTS, SAFETY
+from raftproof.checking.raft.suite import BY_HAND, SUITE
 from raftproof.cli import catalogue
 from raftproof.cli.main import parser_of
-from raftproof.prove.code.theorems import THEOREMS as CODE_THEOREMS
-from raftproof.prove.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
-from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
-from raftproof.prove.safety.induction import theorems as safety_theorems
-from raftproof.raft import MUTANTS, SAFETY
-from raftproof.raft.suite import BY_HAND, SUITE
+from raftproof.judging.adapter.self_check import QUESTIONS
+from raftproof.proving.code.theorems import THEOREMS as CODE_THEOREMS
+from raftproof.proving.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
+from raftproof.proving.quorum.theorems import THEOREMS as QUORUM_THEOREMS
+from raftproof.proving.safety.induction import theorems as safety_theorems
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
 

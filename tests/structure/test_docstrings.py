@@ -22,7 +22,10 @@ FUNCTIONS = [name for name in raftproof.__all__ if inspect.isfunction(getattr(ra
 @pytest.mark.parametrize(
     "module",
     thorough_among(
-        WITH_EXAMPLES, "raftproof.adapter.api", "raftproof.prove.code.theorems", "raftproof.prove.liveness.theorems"
+        WITH_EXAMPLES,
+        "raftproof.judging.adapter.api",
+        "raftproof.proving.code.theorems",
+        "raftproof.proving.liveness.theorems",
     ),
 )
 def test_examples_print_the_shown_output(module: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

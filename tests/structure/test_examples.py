@@ -18,13 +18,13 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.findings.saved import read_schedule
-from raftproof.raft import Bounds
-from raftproof.report.counterexample_file import load, narrated, replay
-from raftproof.report.narration.records import Narration
-from raftproof.report.narration.schedules import narrate_schedule
-from raftproof.report.svg import svg
-from raftproof.torture.processes.ports import free_ports
+from raftproof.checking.raft import Bounds
+from raftproof.checking.report.counterexample_file import load, narrated, replay
+from raftproof.judging.adapter.findings.saved import read_schedule
+from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.narration.records import Narration
+from raftproof.narration.svg import svg
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
 from tests.support.marks import thorough_except

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.checker.raft.test_mutants import SHORTEST
+from tests.checker.checking.raft.test_mutants import SHORTEST
 from tests.conftest import ROOT
 from tests.structure.test_examples import BLOCK
 
@@ -69,7 +69,7 @@ def run(command: str, clone: Path, exit_code: int) -> str:
 
 def test_add_a_rule(clone: Path) -> None:
     mutant, check = read_recipe("Add a rule")
-    mutants = clone / "checker/raftproof/raft/mutants/safety.py"
+    mutants = clone / "checker/raftproof/checking/raft/mutants/safety.py"
 
     # The excerpt quotes an existing mutant, so the command would find that mutant even if the excerpt did nothing.
     replace_first(mutants, mutant, "")
@@ -83,7 +83,7 @@ def test_add_a_rule(clone: Path) -> None:
 def test_add_a_property(clone: Path) -> None:
     entry, predicate, checks, verify_documents = read_recipe("Add a property")
     replace_first(clone / "spec/raftspec/properties.py", "\nCATALOGUE =", f"\n{entry}\nCATALOGUE =")
-    append_code(clone / "checker/raftproof/raft/properties/invariants.py", predicate)
+    append_code(clone / "checker/raftproof/checking/raft/properties/invariants.py", predicate)
 
     check_reference, check_mutant = checks.splitlines()
     assert "HOLDS" in run(check_reference, clone, exit_code=0)

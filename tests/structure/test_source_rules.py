@@ -105,7 +105,7 @@ def test_the_specification_depends_on_nothing() -> None:
             )
 
 
-@pytest.mark.parametrize("package", ["model", "engine"])
+@pytest.mark.parametrize("package", ["model", "checking.engine"])
 def test_the_engines_do_not_know_raft(package: str) -> None:
     for module, path, _ in sources(*PACKAGES):
         if is_within(module, f"raftproof.{package}"):
@@ -185,8 +185,8 @@ def dotted_names(tree: ast.Module) -> Iterator[str]:
 
 
 def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
-    """Use `raftproof.imports`, which keeps the files of the current folder from being executed."""
-    files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.imports"]
+    """Use `raftproof.common.imports`, which keeps the files of the current folder from being executed."""
+    files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.imports"]
     for path in [*files, *(ROOT / "adapters").glob("*.py")]:
         assert not list(filter(WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER.fullmatch, dotted_names(parsed(path)))), path
 
@@ -203,7 +203,7 @@ def test_directories_are_small() -> None:
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
     code = (
-        "import sys; import raftproof.cli.serve, raftimpl.server.process;"
+        "import sys; import raftproof.cli.serve.command, raftimpl.server.process;"
         "print(*sorted({'llvmlite', 'networkx', 'numba', 'numpy', 'z3'} & sys.modules.keys()))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
@@ -213,10 +213,13 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
 @pytest.mark.parametrize(
     ("command", "unused"),
     [
-        ("prove_quorum.command", {"raftproof.engine", "raftproof.model", "raftproof.raft", "numpy"}),
-        ("judge.history", {"raftproof.engine", "raftproof.raft", "numpy", "z3"}),
-        ("judge.trace", {"raftproof.engine.checking", "raftproof.raft.process", "coverage", "numpy", "z3"}),
-        ("check.command", {"raftproof.adapter", "coverage", "numba", "z3"}),
+        ("prove.quorum.command", {"raftproof.checking.engine", "raftproof.model", "raftproof.checking.raft", "numpy"}),
+        ("judge.history", {"raftproof.checking.engine", "raftproof.checking.raft", "numpy", "z3"}),
+        (
+            "judge.trace",
+            {"raftproof.checking.engine.checking", "raftproof.checking.raft.process", "coverage", "numpy", "z3"},
+        ),
+        ("check.command", {"raftproof.judging.adapter", "coverage", "numba", "z3"}),
     ],
 )
 def test_a_command_imports_only_what_it_uses(command: str, unused: set[str]) -> None:
@@ -226,8 +229,8 @@ def test_a_command_imports_only_what_it_uses(command: str, unused: set[str]) -> 
 
 
 def test_exported_functions_and_classes_are_described() -> None:
-    for package in ("raftproof", "raftproof.model", "raftproof.engine", "raftproof.adapter", "raftproof.history",
-                    "raftproof.prove", "raftproof.raft", "raftproof.report", "raftimpl.node"):  # fmt: skip
+    for package in ("raftproof", "raftproof.model", "raftproof.checking.engine", "raftproof.judging.adapter", "raftproof.judging.history",
+                    "raftproof.proving", "raftproof.checking.raft", "raftproof.checking.report", "raftimpl.node"):  # fmt: skip
         module = importlib.import_module(package)
         for name in module.__all__:
             exported = getattr(module, name)
@@ -262,7 +265,7 @@ def test_the_index_of_the_core_leads_to_the_handlers_of_figure_2() -> None:
 
 
 def test_all_distributions_have_one_version() -> None:
-    modules = ("raftspec", "raftimpl", "raftproof.version")
+    modules = ("raftspec", "raftimpl", "raftproof.common.version")
     assert len({importlib.import_module(module).__version__ for module in modules}) == 1
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.verdict import Conclusion
+from raftproof.common.verdict import Conclusion
 from tests.conftest import ROOT
 from tests.support.truth import ADVICE, find_truth_tests
 
@@ -21,7 +21,7 @@ MISTAKES = [
 
 HARMLESS = ["result is None", "results or other", "result is not None and result.claim", "any([1 for _ in results])"]
 
-HEADER = """from raftproof.verdict import Conclusion
+HEADER = """from raftproof.common.verdict import Conclusion
 def function(result: Conclusion | None, other: Conclusion, results: dict[str, Conclusion | None]) -> None:
 """
 

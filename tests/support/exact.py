@@ -4,11 +4,11 @@ from collections import defaultdict, deque
 from typing import Any
 
 from raftproof import System
-from raftproof.engine import GlobalState
-from raftproof.engine.abstraction.search import AbstractionSearch
-from raftproof.engine.protocol import SearchOptions
-from raftproof.engine.semantics import Semantics
-from raftproof.engine.symmetry import Symmetry
+from raftproof.checking.engine import GlobalState
+from raftproof.checking.engine.abstraction.search import AbstractionSearch
+from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.engine.symmetry import Symmetry
 
 Vector = tuple[tuple[Any, ...], Any]
 """The states of the processes, and the ghost."""

@@ -14,17 +14,17 @@ from structlog.testing import capture_logs
 from raftimpl.node.limits import Timing
 from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
-from raftproof.cli.fault_tolerance.scenario import parse_scenario
-from raftproof.raft.liveness.faults import RegularPause
-from raftproof.raft.liveness.forecast import HORIZON_TIMEOUTS, FaultScenario
-from raftproof.raft.liveness.sampling import STEADY_TIMEOUTS
-from raftproof.torture.simulated import server as simulated
-from raftproof.torture.simulated.disk import SimulatedDataDir
-from raftproof.torture.simulated.faults import pause_for
-from raftproof.torture.simulated.network import BROKEN_AFTER_S, VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import VirtualServer, initial_member_options
-from raftproof.torture.simulated.virtual_time import run
-from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+from raftproof.checking.raft.liveness.faults import RegularPause
+from raftproof.checking.raft.liveness.forecast import HORIZON_TIMEOUTS, FaultScenario
+from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS
+from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
+from raftproof.serving.torture.simulated import server as simulated
+from raftproof.serving.torture.simulated.disk import SimulatedDataDir
+from raftproof.serving.torture.simulated.faults import pause_for
+from raftproof.serving.torture.simulated.network import BROKEN_AFTER_S, VirtualListener, VirtualNetwork
+from raftproof.serving.torture.simulated.server import VirtualServer, initial_member_options
+from raftproof.serving.torture.simulated.virtual_time import run
+from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 
 TOPOLOGIES = {
     "chained": parse_scenario(3, links="0-1,1-2"),

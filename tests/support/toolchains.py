@@ -11,7 +11,7 @@ from typing import NoReturn
 import pytest
 
 from adapters import catalogue, toolchains
-from raftproof.threads.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
+from raftproof.judging.threads.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
 from tests.conftest import ROOT
 
 

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from raftproof.verdict import HasVerdict
+from raftproof.common.verdict import HasVerdict
 
 ROOT = Path(__file__).parent.parent.parent
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from zipfile import ZipFile
 
-from raftproof.version import __version__
+from raftproof.common.version import __version__
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -125,7 +125,7 @@ func (w *world[M]) checkStep(server int, r *request, before *State) {
 	}
 }
 
-// recordFeatures computes the first four families of raftproof/adapter/tapes/features.py.
+// recordFeatures computes the first four families of raftproof/judging/adapter/tapes/features.py.
 func (w *world[M]) recordFeatures(server int, do string, message *letter, before *State) {
 	n := w.nodes[server]
 	if w.isRecovering {

@@ -1,7 +1,7 @@
 package kit
 
 // The request "play" runs whole tapes in this process. docs/reference/tapes.md defines the operations, and this
-// interpreter must produce the same events as the one in raftproof/adapter/tapes/interpreter.py.
+// interpreter must produce the same events as the one in raftproof/judging/adapter/tapes/interpreter.py.
 
 import (
 	"cmp"

@@ -357,7 +357,7 @@ func bit(is bool) int {
 
 const unitsPerTick = 1_000_000
 
-// clocks keeps the running clocks within their drift, as raftproof/adapter/clocks.py explains.
+// clocks keeps the running clocks within their drift, as raftproof/judging/adapter/clocks.py explains.
 type clocks struct {
 	order     []int // the servers whose clocks run, sorted by their last tick
 	leads     [maxServers][maxServers]int

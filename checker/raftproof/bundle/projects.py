@@ -5,9 +5,9 @@ from string import Template
 from typing import NamedTuple
 
 from raftproof.bundle.sources import ROOT, find_sources
-from raftproof.errors import UsageError
-from raftproof.version import __version__
-from raftproof.wording import listed
+from raftproof.common.errors import UsageError
+from raftproof.common.version import __version__
+from raftproof.common.wording import listed
 
 
 class ProjectLanguage(NamedTuple):

@@ -31,39 +31,41 @@ USES = {
     ),
     "Check Raft, your changes to its rules, or your own model": (
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
-        Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),
-        Command("explorer", "explorer.command.explorer", "Step through a new or saved run in the browser"),
-        Command("replay", "replay.command.replay", "Run a saved counterexample again"),
-        Command("mutants", "mutants.command.mutants", "Confirm that the model checker finds known Raft bugs"),
+        Command("simulate", "check.simulate.simulate", "Check random behaviours of a large cluster"),
+        Command("explorer", "check.explorer.command.explorer", "Step through a new or saved run in the browser"),
+        Command("replay", "check.replay.command.replay", "Run a saved counterexample again"),
+        Command("mutants", "check.mutants.command.mutants", "Confirm that the model checker finds known Raft bugs"),
         Command(
             "fault-tolerance",
-            "fault_tolerance.command.fault_tolerance",
+            "check.fault_tolerance.command.fault_tolerance",
             "See whether writes continue when links or servers fail",
         ),
     ),
     "Prove Raft for clusters of every size": (
         Command("prove", "prove.command.prove", "Prove with Z3 that our Raft is safe and live"),
         Command(
-            "prove quorum", "prove_quorum.command.prove_quorum", "Find out which failures your deployment survives"
+            "prove quorum", "prove.quorum.command.prove_quorum", "Find out which failures your deployment survives"
         ),
-        Command("spec", "spec.spec", "Print the specification as text or TLA+"),
+        Command("spec", "prove.spec.spec", "Print the specification as text or TLA+"),
     ),
     "Judge another implementation": (
         Command("judge history", "judge.history.history", "Check a client history, such as Jepsen's, for anomalies"),
         Command("judge trace", "judge.trace.trace", "Check a log of servers' steps against the specification"),
         Command("judge adapter", "judge.adapter.adapter", "Drive a Raft library through faults, and list its bugs"),
-        Command("new adapter", "new.adapter", "Create an adapter project for your Raft library"),
+        Command("new adapter", "judge.new.adapter", "Create an adapter project for your Raft library"),
         Command("judge lab", "judge.threads.lab", "Find bugs in a solution to the MIT 6.824 / 6.5840 lab"),
         Command("judge threads", "judge.threads.threads", "Find races in a Go Raft that uses goroutines and locks"),
     ),
     "Run a key-value store with etcd's API": (
-        Command("cluster", "cluster.command.cluster", "Run an etcd-compatible cluster on this machine"),
-        Command("serve", "serve.serve", "Run one server of a cluster"),
-        Command("snapshot status", "snapshot.command.status", "Verify a backup"),
-        Command("snapshot restore", "snapshot.command.restore", "Create a new cluster's data directory from a backup"),
-        Command("data inspect", "data.command.inspect", "Find damage in data directories, and show what is lost"),
-        Command("data salvage", "data.command.salvage", "Copy the usable data out of a damaged data directory"),
-        Command("torture", "torture.command.torture", "Run our servers under faults, and check their behaviour"),
+        Command("cluster", "serve.cluster.command.cluster", "Run an etcd-compatible cluster on this machine"),
+        Command("serve", "serve.command.serve", "Run one server of a cluster"),
+        Command("snapshot status", "serve.snapshot.command.status", "Verify a backup"),
+        Command(
+            "snapshot restore", "serve.snapshot.command.restore", "Create a new cluster's data directory from a backup"
+        ),
+        Command("data inspect", "serve.data.command.inspect", "Find damage in data directories, and show what is lost"),
+        Command("data salvage", "serve.data.command.salvage", "Copy the usable data out of a damaged data directory"),
+        Command("torture", "serve.torture.command.torture", "Run our servers under faults, and check their behaviour"),
     ),
 }
 """The commands, under the headings of the help."""

@@ -7,25 +7,25 @@ from typing import NamedTuple
 
 import typer
 
-from raftproof.adapter.api import judge_adapter
-from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.checking.engine import PropertyResult
+from raftproof.checking.engine.case_split import WHOLE
+from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.check.route import LevelResult, new_check
+from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.report.coverage import features_outside
 from raftproof.cli import options as o
 from raftproof.cli.check.levels_report import level_words
 from raftproof.cli.exits import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.engine import PropertyResult
-from raftproof.engine.case_split import WHOLE
-from raftproof.judgement import deviation_text
+from raftproof.common.report.wrapping import abridged, wrapped
+from raftproof.common.tasks import tasks_on
+from raftproof.judging.adapter.api import judge_adapter
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.judgement import deviation_text
 from raftproof.model import PropertyKind
-from raftproof.prove import TheoremResult, conclusion_of, prove_quorums, prove_raft
-from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
-from raftproof.raft import Bounds
-from raftproof.raft.check.route import LevelResult, new_check
-from raftproof.raft.rules import variant_named
-from raftproof.report.coverage import features_outside
-from raftproof.tasks import tasks_on
-from raftproof.wrapping import abridged, wrapped
+from raftproof.proving import TheoremResult, conclusion_of, prove_quorums, prove_raft
+from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftspec import properties
 
 CLUSTERS = (Bounds(servers=5, terms=2, writes=0, crashes=1), Bounds(servers=3, terms=2, writes=1, crashes=1))

@@ -6,9 +6,9 @@ import typer
 
 from raftproof.bundle.sources import ROOT
 from raftproof.cli.exits import SUCCESS
-from raftproof.errors import known_name
-from raftproof.report.markdown_text import reflow_markdown
-from raftproof.wrapping import wrapped
+from raftproof.common.errors import known_name
+from raftproof.common.report.markdown_text import reflow_markdown
+from raftproof.common.report.wrapping import wrapped
 
 PAGE = typer.Argument(metavar="[PAGE]", help="The page to print, such as guides/adapter. [default: list all pages]")
 

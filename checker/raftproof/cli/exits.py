@@ -5,7 +5,7 @@ condition, an invalid option and a bug in raftproof have other codes, so that a 
 answer.
 """
 
-from raftproof.verdict import NEGATIVE, Conclusion
+from raftproof.common.verdict import NEGATIVE, Conclusion
 
 SUCCESS = 0
 VIOLATED = 1

@@ -13,7 +13,7 @@ from typer.core import TyperArgument, TyperOption
 
 from raftproof.cli.catalogue import COMMANDS, EVERYDAY_COMMANDS, EVERYDAY_OPTIONS, GROUPS, USES, Command, commands_in
 from raftproof.cli.exits import MEANINGS
-from raftproof.wrapping import SCREEN_LINES, text_columns, wrapped, wrapped_list
+from raftproof.common.report.wrapping import SCREEN_LINES, text_columns, wrapped, wrapped_list
 
 MAX_TERM_SHARE = 0.3
 """An option that takes more of the width gets a line of its own, so that it does not narrow all descriptions."""

@@ -17,8 +17,8 @@ from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, comm
 from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
 from raftproof.cli.terminal import escaping_output
-from raftproof.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
-from raftproof.version import __version__
+from raftproof.common.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
+from raftproof.common.version import __version__
 
 HELP_OPTIONS = ["-h", "--help"]
 
@@ -122,7 +122,7 @@ def find_command(group: str | None, word: str) -> Command:
 def run_command(command: Command, arguments: list[str]) -> int:
     parser = parser_of(command)
     if command.name == "serve":
-        from raftproof.cli.serve import translate_arguments
+        from raftproof.cli.serve.command import translate_arguments
 
         arguments = translate_arguments(arguments)
     try:
@@ -196,7 +196,7 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
 
 
 def is_exploration_option(option: str) -> bool:
-    from raftproof.cli.bounds import BOUND_OPTIONS  # it loads the model, which most commands do not need
+    from raftproof.cli.check.bounds import BOUND_OPTIONS  # it loads the model, which most commands do not need
 
     name = option.removeprefix("--").removeprefix("no-").replace("-", "_")
     return name in (*BOUND_OPTIONS, "candidates", "cut", "exploration", "max_states")

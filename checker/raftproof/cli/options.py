@@ -9,7 +9,7 @@ from typing import Annotated, Any, NamedTuple
 
 import typer
 
-from raftproof.errors import UsageError, missing_extra
+from raftproof.common.errors import UsageError, missing_extra
 
 
 class OptionGroup(NamedTuple):

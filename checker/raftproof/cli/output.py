@@ -5,10 +5,10 @@ from typing import Any, Protocol
 
 import typer
 
-from raftproof.files import write_file
-from raftproof.report.json_text import json_text
-from raftproof.saved_files import FileKind
-from raftproof.version import __version__
+from raftproof.common.files import write_file
+from raftproof.common.report.json_text import json_text
+from raftproof.common.saved_files import FileKind
+from raftproof.common.version import __version__
 
 STDOUT = "-"
 """The value of --json for stdout. The JSON document is then alone there."""

@@ -11,9 +11,9 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from raftproof.budget import SearchProgress
 from raftproof.cli.terminal import unescaped
-from raftproof.wording import counted_states, depth_text, printable
+from raftproof.common.budget import SearchProgress
+from raftproof.common.wording import counted_states, depth_text, printable
 
 PLAIN_INTERVAL_SECONDS = 10.0
 """Time between two lines if they cannot be redrawn, as in the log of a CI job."""

@@ -8,15 +8,15 @@ from typing import Any
 
 import msgspec
 
-from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import UsageError
+from raftproof.common.version import __version__
 from raftproof.kit.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.failures import describe_failure
 from raftproof.kit.observed import FAILURES, Messages, ObservedServer
 from raftproof.kit.server import Host, Json, Server
 from raftproof.kit.timers import ObservedLoopServer, measure_timing
-from raftproof.version import __version__
 
 
 @checks_arguments

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from raftproof.errors import UsageError
+from raftproof.common.errors import UsageError
 from raftproof.kit.dump import Dumper
 from raftproof.kit.event_loop import EventLoopServer
 from raftproof.kit.server import Json, Sent, Server

@@ -17,8 +17,8 @@ from pathlib import Path
 from types import GeneratorType
 from typing import Any, Literal, NamedTuple, get_args
 
-from raftproof.arguments import checks_arguments
-from raftproof.errors import ModelError, UsageError, unknown_name
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import ModelError, UsageError, unknown_name
 from raftproof.model.equality import KnownValues
 from raftproof.model.process import DEFER, ActionChoice, Step, Value
 from raftproof.model.properties import truth_value

@@ -4,8 +4,8 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any
 
-from raftproof.arguments import checks_arguments
-from raftproof.errors import ModelError
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import ModelError
 
 
 def _everything(message: Any) -> bool:

@@ -15,7 +15,7 @@ from tokenize import TokenError
 from types import CodeType, FunctionType
 from typing import NamedTuple
 
-from raftproof.errors import ModelError
+from raftproof.common.errors import ModelError
 from raftproof.model.process import Step
 
 

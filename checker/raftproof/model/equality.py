@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from raftproof.errors import ModelError
+from raftproof.common.errors import ModelError
 from raftproof.model.process import Value
 
 V = TypeVar("V", bound=Value)

@@ -10,8 +10,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
 
-from raftproof.errors import FormatError, RaftproofError, UsageError, unknown_name
-from raftproof.imports import allow_user_module, is_module_name
+from raftproof.common.errors import FormatError, RaftproofError, UsageError, unknown_name
+from raftproof.common.imports import allow_user_module, is_module_name
 from raftproof.model.properties import Property
 from raftproof.model.system import System
 

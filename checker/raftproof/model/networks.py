@@ -6,7 +6,7 @@ from typing import Any
 from raftproof.model.system import Envelope, Network
 
 Contents = frozenset[Any]
-"""The messages in a network as an immutable value, which `raftproof.engine.result.GlobalState` stores."""
+"""The messages in a network as an immutable value, which `raftproof.checking.engine.result.GlobalState` stores."""
 
 
 class SetNetwork(set[Envelope]):

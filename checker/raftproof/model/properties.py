@@ -10,8 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from raftproof.arguments import checks_arguments
-from raftproof.errors import ModelError, RaftproofError, UsageError
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import ModelError, RaftproofError, UsageError
 from raftproof.model.process import as_named
 from raftproof.model.system import is_hashable
 

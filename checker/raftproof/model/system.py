@@ -8,8 +8,8 @@ from contextlib import suppress
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
-from raftproof.arguments import require_type
-from raftproof.errors import ModelError
+from raftproof.common.arguments import require_type
+from raftproof.common.errors import ModelError
 from raftproof.model.clock import Clock
 from raftproof.model.discarded_steps import refuse_discarded_steps
 from raftproof.model.process import Process, Step, Value

@@ -2,7 +2,7 @@
 
 The guards and updates are those of `raftspec.raft` itself, not a copy, so a step that is accepted here is covered by
 the proof. One server and the message that it receives are enough, because an action reads no other state: see
-`raftproof.raft.properties.refinement`.
+`raftproof.checking.raft.properties.refinement`.
 
 `raftproof.oracle.compiler` translates each action into a Python function, once for each process.
 """

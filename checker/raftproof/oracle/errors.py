@@ -1,6 +1,6 @@
 """The exceptions that end a judgement early."""
 
-from raftproof.errors import RaftproofError
+from raftproof.common.errors import RaftproofError
 
 
 class InconclusiveError(Exception):

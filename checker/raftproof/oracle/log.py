@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftproof.wording import span
+from raftproof.common.wording import span
 
 
 class LoggedChange(NamedTuple):

@@ -12,8 +12,8 @@ from typing import Annotated, Any, Literal, get_args
 
 import msgspec
 
+from raftproof.common.saved_files import FileKind
 from raftproof.model import Network
-from raftproof.saved_files import FileKind
 from raftspec.universe import VoterSets
 
 FORMAT = FileKind.TRACE.format

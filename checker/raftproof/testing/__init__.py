@@ -10,7 +10,7 @@ Both ask the same oracle as `raftproof judge adapter`, and use its random runs a
 
 from importlib.util import find_spec
 
-from raftproof.errors import missing_extra
+from raftproof.common.errors import missing_extra
 
 if find_spec("hypothesis") is None:
     raise missing_extra("raftproof.testing", "testing")

@@ -5,9 +5,11 @@ from dataclasses import replace
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftproof.adapter.api import judgement_of_replay
-from raftproof.adapter.findings.baseline import AcceptedDeviation, entries_for, is_accepted
-from raftproof.adapter.findings.reproductions import (
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.wording import listed_briefly
+from raftproof.judging.adapter.api import judgement_of_replay
+from raftproof.judging.adapter.findings.baseline import AcceptedDeviation, entries_for, is_accepted
+from raftproof.judging.adapter.findings.reproductions import (
     deviation_symptoms,
     explanation_of,
     find_turning_point,
@@ -16,21 +18,19 @@ from raftproof.adapter.findings.reproductions import (
     shrunk_reproduction,
     violation_symptom,
 )
-from raftproof.adapter.protocol import AdapterError
-from raftproof.adapter.recovery import NEEDED_REQUESTS
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.replay import FinishedRun, replay
-from raftproof.adapter.suite.trials import doubtful_features, failed_trials
-from raftproof.arguments import checks_arguments
-from raftproof.findings.symptoms import REPLAY, Symptom
+from raftproof.judging.adapter.protocol import AdapterError
+from raftproof.judging.adapter.recovery import NEEDED_REQUESTS
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import FinishedRun, replay
+from raftproof.judging.adapter.suite.trials import doubtful_features, failed_trials
+from raftproof.judging.findings.symptoms import REPLAY, Symptom
+from raftproof.judging.report.adapters import shown_reproduction
+from raftproof.judging.report.text import story_block
 from raftproof.kit import Cluster, Host, Server
-from raftproof.report.findings.adapters import shown_reproduction
-from raftproof.report.findings.text import story_block
-from raftproof.report.steps_text import SEE_THE_PAGE
+from raftproof.narration.steps_text import SEE_THE_PAGE
 from raftproof.testing.integration import GAPS, is_reported
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 from raftproof.testing.runs import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
-from raftproof.wording import listed_briefly
 
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 

@@ -6,20 +6,20 @@ from typing import Any, NamedTuple, cast
 
 import msgspec
 
-from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.findings.reproductions import explanation_of
-from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import UsageError
+from raftproof.common.report.wrapping import wrapped
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.findings.reproductions import explanation_of
+from raftproof.judging.report.content import ReportRow
+from raftproof.judging.report.text import INDENT, row_lines
+from raftproof.judging.trace.guards import allowed_guards
+from raftproof.judging.trace.validator import TraceValidator
 from raftproof.oracle import steps as msg
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.trace.guards import allowed_guards
-from raftproof.oracle.trace.validator import TraceValidator
-from raftproof.report.findings.content import ReportRow
-from raftproof.report.findings.text import INDENT, row_lines
 from raftproof.testing.duties import STEP_DUTIES, HandledMessage
 from raftproof.testing.records import Delivery, Entry, Figure2Message, State, source_of
 from raftproof.testing.reports import advice_row, example_lines, report_columns
-from raftproof.wrapping import wrapped
 
 Sendable = msg.MessageBase | Mapping[str, Any]
 

@@ -14,20 +14,20 @@ from typing import cast, get_args
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from raftproof.adapter.capabilities import Capabilities
-from raftproof.adapter.cluster import AdapterCluster, Executed
-from raftproof.adapter.protocol import ClusterSetup
-from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.adapter.tapes.generator import TapeGenerator
-from raftproof.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.errors import UsageError
-from raftproof.findings.budget import LimitReachedError
+from raftproof.common.errors import UsageError
+from raftproof.common.randomness import Rng
+from raftproof.common.wording import listed
+from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.cluster import AdapterCluster, Executed
+from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.judging.adapter.tapes.generator import TapeGenerator
+from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.judging.findings.budget import LimitReachedError
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
-from raftproof.randomness import Rng
 from raftproof.testing.integration import register_strategy
 from raftproof.testing.records import Delivery, Entry, Figure2Message, Figure2Role, State
-from raftproof.wording import listed
 
 FIGURE_2 = Capabilities("Figure 2", Network.DUPLICATING, frozenset({"batch"}))
 """The runs use no feature beyond Figure 2. A limit on the entries in a message is only a choice of the leader."""

@@ -10,7 +10,7 @@ from typing import Any, Literal, NamedTuple, NoReturn, Self
 
 import msgspec
 
-from raftproof.errors import UsageError
+from raftproof.common.errors import UsageError
 from raftproof.oracle import steps as msg
 
 Entry = msg.TracedEntry

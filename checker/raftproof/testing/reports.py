@@ -1,8 +1,8 @@
 """The parts that the failures of a cluster test and of a handler test share."""
 
-from raftproof.report.findings.content import ReportRow
+from raftproof.common.report.wrapping import text_columns
+from raftproof.judging.report.content import ReportRow
 from raftproof.testing.integration import example_arguments
-from raftproof.wrapping import text_columns
 
 PYTEST_MARGIN = len("E       ")
 

@@ -11,19 +11,19 @@ import msgspec
 from hypothesis import strategies as st
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.adapter.capabilities import capabilities_of
-from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.duties.catalogue import COMMON_DUTIES
-from raftproof.adapter.findings.saved import NEEDED_FIELDS
-from raftproof.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, EventKind
-from raftproof.adapter.recovery import LEADER_TEST_CHANCE, recover
-from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events, similar_message
-from raftproof.adapter.tapes.generator import TapeGenerator
-from raftproof.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.arguments import checks_arguments
-from raftproof.errors import UsageError, unknown_name
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import UsageError, unknown_name
+from raftproof.common.randomness import Rng
+from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
+from raftproof.judging.adapter.findings.saved import NEEDED_FIELDS
+from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, EventKind
+from raftproof.judging.adapter.recovery import LEADER_TEST_CHANCE, recover
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events, similar_message
+from raftproof.judging.adapter.tapes.generator import TapeGenerator
+from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.oracle.steps import Message
-from raftproof.randomness import Rng
 from raftproof.testing.integration import register_strategy
 
 TICKS_CHANCE = 0.15

@@ -4,7 +4,7 @@ The entry point is `Raft.step`. The core has no clock, randomness or I/O: a *dri
 checker) stores the state, supplies inputs such as messages and timeouts, and executes the outputs.
 
 Each decision of the protocol is a method. To try a different rule, override its method in a subclass, which the model
-checker, the simulator and the cluster all accept. `raftproof.raft.mutants` contains many examples.
+checker, the simulator and the cluster all accept. `raftproof.checking.raft.mutants` contains many examples.
 
 Index: from Figure 2 of the Raft paper to the code
 

@@ -4,13 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from raftproof import judge_adapter, scripted
-from raftproof.adapter import check_adapter
-from raftproof.adapter.descriptions import describe_difference
-from raftproof.adapter.findings.causes import causes_of
-from raftproof.adapter.findings.story import story_of
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.judging.adapter import check_adapter
+from raftproof.judging.adapter.descriptions import describe_difference
+from raftproof.judging.adapter.findings.causes import causes_of
+from raftproof.judging.adapter.findings.story import story_of
 from raftproof.kit import ObservedVote
 from raftproof.oracle.steps import Other
-from raftproof.raft.bounds import Bounds
 from tests.adapters.designs.catalogue import DESIGNS, Design
 from tests.adapters.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
 from tests.adapters.designs.templates import Durable, PlainAdapter

@@ -3,10 +3,10 @@
 import pytest
 
 from raftproof import judge_adapter
-from raftproof.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.kit import Cluster
 from tests.adapters.designs.catalogue import DESIGNS
-from tests.checker.adapter.adapters import random_run
+from tests.checker.judging.adapter.adapters import random_run
 from tests.support.marks import thorough_except
 from tests.support.seeds import SEED_OFFSET, discover
 

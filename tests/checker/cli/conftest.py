@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.imports import USER_MODULES
+from raftproof.common.imports import USER_MODULES
 
 
 @pytest.fixture(autouse=True)

@@ -16,10 +16,10 @@ import itf_py
 import networkx as nx
 import pytest
 
+from raftproof.checking.raft import Bounds
 from raftproof.cli.main import main
-from raftproof.raft import Bounds
-from raftproof.report.markdown_text import reflow_markdown
-from raftproof.version import __version__
+from raftproof.common.report.markdown_text import reflow_markdown
+from raftproof.common.version import __version__
 from tests.support.marks import thorough
 
 SMALL = ["check", "--servers", "2", "--terms", "1", "--writes", "1", "--crashes", "0"]
@@ -356,7 +356,7 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr("raftproof.engine.checking._run", lambda _: pytest.fail("the exploration has begun"))
+        patch.setattr("raftproof.checking.engine.checking._run", lambda _: pytest.fail("the exploration has begun"))
         code, out, err = run([*BFS, "--graph", str(tmp_path / "states.dot")], capsys)
     assert (code, out) == (2, "")
     assert re.fullmatch(
@@ -401,7 +401,7 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
 def test_mutants_fails_when_a_row_is_wrong(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     from dataclasses import replace
 
-    from raftproof.raft.mutants import MUTANTS
+    from raftproof.checking.raft.mutants import MUTANTS
 
     mutant = replace(MUTANTS["vote-only-once"], violates="Election Safety", bounds=Bounds(servers=2, terms=1))
     monkeypatch.setitem(MUTANTS, "vote-only-once", mutant)
@@ -416,7 +416,7 @@ def test_mutants_fails_when_another_action_is_refused(
 ) -> None:
     from dataclasses import replace
 
-    from raftproof.raft.mutants import MUTANTS
+    from raftproof.checking.raft.mutants import MUTANTS
 
     changed = replace(MUTANTS["half-rounded-down"], **changes)
     monkeypatch.setitem(MUTANTS, "half-rounded-down", changed)
@@ -450,7 +450,7 @@ WITH_FREQUENT_PROGRESS = """
 import sys
 from raftproof.cli import progress
 from raftproof.cli.main import main
-from raftproof.report.markdown_text import reflow_markdown
+from raftproof.common.report.markdown_text import reflow_markdown
 progress.PLAIN_INTERVAL_SECONDS = 0.5
 sys.exit(main())
 """
@@ -512,7 +512,7 @@ def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureF
 
 def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
-    monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
+    monkeypatch.setattr(sys.modules["raftproof.common.budget"], "PROGRESS_SECONDS", 0.0)
     code, _, err = run(["simulate", "--seed", "1", "--steps", "200", "--walks", "2"], capsys)
     assert code == 0
     line = r"^simulate: [\d,]+ steps so far \([\d,]+/s\), 1 walk to come, \d+ s$"

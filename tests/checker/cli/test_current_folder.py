@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.launcher import launch
+from raftproof.checking.raft.rules import import_rules
 from raftproof.model.files import load_model
-from raftproof.raft.rules import import_rules
+from raftproof.serving.launcher import launch
 from tests.conftest import ROOT
 
 WriteModule = Callable[[str, str], None]

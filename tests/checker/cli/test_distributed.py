@@ -60,7 +60,7 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
     (tmp_path / "own.py").write_text("from inner.chosen import Rules")
     for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
-        text = f"from raftproof.raft.rules import variant_named\nRules = variant_named({name!r})"
+        text = f"from raftproof.checking.raft.rules import variant_named\nRules = variant_named({name!r})"
         (tmp_path / "inner" / "chosen.py").write_text(text)
         assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cases", directory=tmp_path)["verdict"] == verdict
 
@@ -86,7 +86,7 @@ COMMANDS = {
     "torture": "torture --simulated --seed=1 --runs=3",
     "adapter": "judge adapter --rules=raftimpl.core.raft:Raft --only=random --effort=0.005",
     "mutants": "mutants half-rounded-down forget-log",
-    "mutants of own rules": "mutants half-rounded-down --rules=raftproof.raft.mutants:VoteOnlyOnce",
+    "mutants of own rules": "mutants half-rounded-down --rules=raftproof.checking.raft.mutants:VoteOnlyOnce",
     "prove": "prove raft",
 }
 

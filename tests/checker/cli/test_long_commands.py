@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.cli.main import main
-from raftproof.raft.mutants import MUTANTS
-from raftproof.torture.checks import TortureViolation
-from raftproof.torture.runs import TorturePlan, TortureRun
+from raftproof.serving.torture.checks import TortureViolation
+from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from tests.support.screens import assert_fits_the_screen, run_on_screen, too_wide
 
 Capture = pytest.CaptureFixture[str]
@@ -31,7 +31,7 @@ def fake_runs(monkeypatch: pytest.MonkeyPatch, results: Sequence[list[TortureVio
         puts, faults = Counter(put=5), Counter(crash=2)
         return TortureRun(plan.seed, plan.command, directory, remaining.pop(0), puts, faults=faults, successes=puts)
 
-    monkeypatch.setattr("raftproof.torture.series.torture", torture)
+    monkeypatch.setattr("raftproof.serving.torture.series.torture", torture)
 
 
 def test_the_torture_report_fits_the_screen(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.errors import UsageError
-from raftproof.files import require_writable
+from raftproof.common.errors import UsageError
+from raftproof.common.files import require_writable
 
 BAD_REQUESTS = [
     ["judge", "trace", "missing", "--json"],

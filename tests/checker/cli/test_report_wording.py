@@ -6,7 +6,7 @@ from raftimpl.core.checks import summary
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role, ServerState
 from raftproof.cli.main import main
-from raftproof.prove import prove_code
+from raftproof.proving import prove_code
 from tests.conftest import ROOT
 
 

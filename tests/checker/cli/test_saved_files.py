@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.errors import FormatError
-from raftproof.saved_files import FileKind, identify_file
-from raftproof.threads.reproductions import read_saved_run
+from raftproof.common.errors import FormatError
+from raftproof.common.saved_files import FileKind, identify_file
+from raftproof.judging.threads.reproductions import read_saved_run
 from tests.conftest import ROOT
 
 Files = dict[FileKind, Path]
@@ -50,7 +50,7 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
         FileKind.TRACE: folder / "trace",
         FileKind.ETCD_TRACE: folder / "etcd",
         FileKind.HISTORY: ROOT / "tests/data/histories/etcd-revisions.jsonl",
-        FileKind.CERTIFICATE: ROOT / "checker/raftproof/prove/safety/certificate.json",
+        FileKind.CERTIFICATE: ROOT / "checker/raftproof/proving/safety/certificate.json",
     }
 
 

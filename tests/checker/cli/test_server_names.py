@@ -5,7 +5,7 @@ import shlex
 import pytest
 
 from raftproof.cli.main import main
-from tests.checker.adapter.adapters import REFERENCE
+from tests.checker.judging.adapter.adapters import REFERENCE
 
 ADAPTER = shlex.join(["check", "--adapter", REFERENCE])
 TINY = "--terms 1 --writes 0 --crashes 0 --max-states 1 --workers 1"

@@ -8,21 +8,21 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.findings.baseline import entries_for
+from raftproof.checking.raft.mutants import MUTANTS, mutant_named
+from raftproof.checking.raft.rules import variant_name, variant_named, variant_options
+from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.cli.main import main
 from raftproof.cli.prove.names import SUBJECTS, provable_names, resolve_name
 from raftproof.cli.prove.properties import plan_property
 from raftproof.cli.prove.stages import RulesStage
-from raftproof.errors import UsageError, known_name
-from raftproof.imports import USER_MODULES
-from raftproof.oracle.trace.guards import GUARDS, allowed_guards
-from raftproof.prove import CodeOptions
-from raftproof.prove.code import theorems as code
-from raftproof.raft.mutants import MUTANTS, mutant_named
-from raftproof.raft.rules import variant_name, variant_named, variant_options
-from raftproof.raft.suite.selection import select_explorations, suite_property_names
-from raftproof.wording import find_name, slug_of
+from raftproof.common.errors import UsageError, known_name
+from raftproof.common.imports import USER_MODULES
+from raftproof.common.wording import find_name, slug_of
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.findings.baseline import entries_for
+from raftproof.judging.trace.guards import GUARDS, allowed_guards
+from raftproof.proving import CodeOptions
+from raftproof.proving.code import theorems as code
 from tests.conftest import ROOT
 from tests.support.marks import thorough
 

@@ -18,11 +18,11 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft as Core
-from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
-from raftproof.adapter.reference import ReferenceServer
+from raftproof.checking.raft import MUTANTS
+from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
+from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.kit import Cluster, EventLoopServer, LibraryTiming
-from raftproof.raft import MUTANTS
-from tests.checker.adapter.adapters import is_rejected, sampled
+from tests.checker.judging.adapter.adapters import is_rejected, sampled
 from tests.support.seeds import discover
 
 TEMPLATE = ADAPTERS / "templates/python_event_loop"

@@ -5,7 +5,7 @@ import pytest
 import raftproof
 from raftproof import Step, System
 from raftproof import Step as Next
-from raftproof.errors import ModelError
+from raftproof.common.errors import ModelError
 
 
 class Counter:

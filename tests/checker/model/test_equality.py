@@ -12,7 +12,7 @@ import pytest
 from msgspec import Struct
 
 from raftproof import FORBID, Deliver, LabelledConstraint, Send, Step, System, always, always_step, check
-from raftproof.errors import ModelError
+from raftproof.common.errors import ModelError
 from raftproof.model.equality import is_identical
 from tests.support.models.small import FunctionConstraint, Rules, every_engine, is_violated, run
 

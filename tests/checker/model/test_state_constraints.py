@@ -28,9 +28,9 @@ from raftproof import (
     simulate,
     state_graph,
 )
-from raftproof.engine import MODES
-from raftproof.report.web.goals import find
-from raftproof.report.web.system_explorer import Explorer
+from raftproof.checking.engine import MODES
+from raftproof.checking.explorer.goals import find
+from raftproof.checking.explorer.system_explorer import Explorer
 from tests.conftest import cases
 
 ANYTHING = [always("Anything", lambda state: True)]

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from raftproof.checking.raft.properties.reads import READ_ACTIONS
 from raftproof.oracle.actions import ACTIONS, COMPILED, WITHOUT_GHOSTS, ActionEvaluator, Append, Fact, StepViolation
 from raftproof.oracle.compiler import SINGLE_VALUES, source_of
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.steps import TraceConfiguration
-from raftproof.raft.properties.reads import READ_ACTIONS
 from raftspec import raft
 from raftspec.logic import Action, SpecificationError
 from raftspec.logic.evaluator import FormulaEvaluator, Universe

@@ -13,9 +13,9 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftproof import UsageError, judge_adapter
-from raftproof.adapter.duties.catalogue import DUTIES
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.raft.mutants import MUTANTS
+from raftproof.checking.raft.mutants import MUTANTS
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
 from tests.checker.testing.planted import CLUSTER_BUGS, EVENT_LOOP_BUGS, template_server
 from tests.checker.testing.test_handlers import pasted

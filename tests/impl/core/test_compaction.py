@@ -34,7 +34,7 @@ from raftimpl.core.types import (
     TransferLeadership,
     durable,
 )
-from raftproof.raft.process import entries_in, saved, whole
+from raftproof.checking.raft.process import entries_in, saved, whole
 from tests.conftest import cases
 from tests.impl.core import strategies as s
 

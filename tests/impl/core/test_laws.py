@@ -33,7 +33,7 @@ from raftimpl.core.types import (
     durable,
 )
 from raftimpl.node.transport.protocol import ClockedMessage, decode_message
-from raftproof.raft.symmetry import permute_disk, permute_server
+from raftproof.checking.raft.symmetry import permute_disk, permute_server
 from tests.impl.core import strategies as s
 
 PERMUTATIONS = st.sampled_from(list(permutations(range(s.SERVERS))))

@@ -17,7 +17,7 @@ import pytest
 
 from raftimpl.etcd.wire import gateway
 from raftimpl.etcd.wire.json_codec import all_from_json, to_json
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.conftest import ROOT
 from tests.impl.etcd.api_server import Served, http_request, served
 from tests.support import toolchains

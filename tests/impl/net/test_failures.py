@@ -7,7 +7,7 @@ from typing import Any
 from structlog.testing import capture_logs
 
 from raftimpl.net.failures import MAX_LINES, MAX_SIMILAR_LINES, WARNING_INTERVAL_S, RateLimitedWarning
-from raftproof.torture.simulated import virtual_time
+from raftproof.serving.torture.simulated import virtual_time
 
 
 def logs_of(scenario: Callable[[RateLimitedWarning], Awaitable[None]]) -> Sequence[Any]:

@@ -12,11 +12,11 @@ from typing import Any
 from raftimpl.node import Limits, Node, NodeStatus, RequestFailedError
 from raftimpl.node.api import Parts
 from raftimpl.node.bootstrap import configuration_for
-from raftproof.torture.simulated.disk import ProcessSystem
-from raftproof.torture.simulated.file_system import MemoryFileSystem
-from raftproof.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import VirtualHost
-from raftproof.torture.simulated.virtual_time import run
+from raftproof.serving.torture.simulated.disk import ProcessSystem
+from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
+from raftproof.serving.torture.simulated.server import VirtualHost
+from raftproof.serving.torture.simulated.virtual_time import run
 from tests.impl.server.machines import until
 
 SMALL = Limits(snapshot_entries=20, catch_up_entries=5)

@@ -26,7 +26,7 @@ from raftimpl.node import (
     Timing,
     TlsFiles,
 )
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.node.transport.test_tls import certificates
 
 __all__ = ["certificates"]

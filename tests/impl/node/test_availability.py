@@ -9,7 +9,7 @@ import pytest
 from raftimpl.core.types import ElectionTimeout
 from raftimpl.net.sockets import connect_to_any
 from raftimpl.node import Limits
-from raftproof.torture.simulated.network import NetworkedProcess
+from raftproof.serving.torture.simulated.network import NetworkedProcess
 from tests.impl.node.simulated import Host, Hosts, Items, on_hosts
 from tests.impl.server.machines import until
 

@@ -22,7 +22,7 @@ from raftimpl.node import (
     RequestRefusedError,
     StateMachineError,
 )
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.node.test_api import LIMITS, TIMING, Add, Cluster, Superstitious, with_cluster
 
 

@@ -11,10 +11,10 @@ from raftimpl.node.records import Member
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
-from raftproof.torture.simulated.disk import SimulatedDataDir
-from raftproof.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import LIMITS, VirtualServer, initial_member_options, options_for
-from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+from raftproof.serving.torture.simulated.disk import SimulatedDataDir
+from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
+from raftproof.serving.torture.simulated.server import LIMITS, VirtualServer, initial_member_options, options_for
+from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.node.driver.cluster import in_virtual_time
 from tests.impl.store.helpers import all_at
 

@@ -26,7 +26,7 @@ from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Compaction, DeleteRange, LeaseGrant, Put
 from raftimpl.store.store import Store
 from raftproof.cli.main import main
-from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
+from raftproof.serving.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.replicas import load_replica
 from tests.impl.node.storage.directories import members, opened
 from tests.impl.store import helpers

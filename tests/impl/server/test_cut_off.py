@@ -3,8 +3,8 @@
 import time
 from pathlib import Path
 
-from raftproof.launcher import launch
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.launcher import launch
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, Running
 
 

@@ -18,7 +18,7 @@ from raftimpl.net.log_queue import LineWriter, LogQueue, count_lost_lines
 from raftimpl.server import process
 from raftimpl.server.config.options import configuration_of, options_of
 from raftproof.cli.main import main
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.etcd.api_server import http_request
 
 

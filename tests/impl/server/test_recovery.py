@@ -16,10 +16,10 @@ from raftimpl.node.storage.commit_file import encode_index
 from raftimpl.node.storage.files import Files
 from raftimpl.node.storage.snapshots import Snapshots
 from raftproof.cli.main import main
-from raftproof.torture.simulated.disasters import save_snapshot
-from raftproof.torture.simulated.disk import VirtualDisk
-from raftproof.torture.simulated.server import TIMING, initial_member_options, options_for
-from raftproof.torture.workload import RefusedError
+from raftproof.serving.torture.simulated.disasters import save_snapshot
+from raftproof.serving.torture.simulated.disk import VirtualDisk
+from raftproof.serving.torture.simulated.server import TIMING, initial_member_options, options_for
+from raftproof.serving.torture.workload import RefusedError
 from tests.impl.node.storage.directories import opened
 from tests.impl.server.machines import Machines, on_machines, until
 from tests.support.marks import thorough

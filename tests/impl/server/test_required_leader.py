@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from raftimpl.etcd.service import LEADER_TIMEOUT_S, LeaderMonitor
-from raftproof.torture.simulated.faults import pause_for
-from raftproof.torture.simulated.server import TIMING
+from raftproof.serving.torture.simulated.faults import pause_for
+from raftproof.serving.torture.simulated.server import TIMING
 from tests.impl.server.machines import Machines, on_machines, until
 from tests.support.marks import thorough
 

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.errors import ModelError
-from raftproof.prove import prove_raft
+from raftproof.common.errors import ModelError
+from raftproof.proving import prove_raft
 from raftspec.logic import (
     TRUE,
     Action,
@@ -36,7 +36,7 @@ from raftspec.raft import (
     term_of,
     voted,
 )
-from tests.checker.prove.safety.controls.mutants import MUTANTS
+from tests.checker.proving.safety.controls.mutants import MUTANTS
 
 TIMEOUT = RAFT.action("Timeout")
 RESTART = RAFT.action("Restart")

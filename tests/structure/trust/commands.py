@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from raftimpl.core.types import Entry, Persist
 from raftproof.cli.main import main
-from tests.checker.threads.lab.bugs import BUGS, lab_with
+from tests.checker.judging.threads.lab.bugs import BUGS, lab_with
 from tests.impl.node.storage.directories import opened
 
 
@@ -50,7 +50,7 @@ def write_data_directory(out: Path) -> None:
 
 
 def reference_adapter(*options: str) -> str:
-    return shlex.quote(shlex.join([sys.executable, "-m", "raftproof.adapter.reference", *options]))
+    return shlex.quote(shlex.join([sys.executable, "-m", "raftproof.judging.adapter.reference", *options]))
 
 
 CORRECT = reference_adapter()

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 import typer
 
+from raftproof.checking.report.document import counterexample_document
 from raftproof.cli.catalogue import COMMANDS
 from raftproof.cli.exits import INTERNAL_ERROR
 from raftproof.cli.main import main
-from raftproof.report.document import counterexample_document
-from tests.checker.test_verdict import WITHOUT_VERDICT
+from tests.checker.common.test_verdict import WITHOUT_VERDICT
 from tests.conftest import ROOT
 from tests.structure.trust.commands import HISTORIES, RUNS, Run, write_counterexample
 from tests.structure.trust.page import SECTIONS, all_trusted_rows, anchor_of, excused_for, trusted_for
@@ -55,8 +55,8 @@ def test_workers_are_traced_but_imports_are_not(tmp_path: Path) -> None:
     run_traced(["judge", "history", *histories, "--workers", "2"], tmp_path / "logs")
     assert len(list(tmp_path.glob("logs/*.calls"))) > 1
     used = read_logs(tmp_path / "logs")
-    assert file_of("raftproof.history.linearizability") in used.before_exit_code
-    assert file_of("raftproof.report.history_picture.layout") not in used.before_exit_code
+    assert file_of("raftproof.judging.history.linearizability") in used.before_exit_code
+    assert file_of("raftproof.judging.report.history_picture.layout") not in used.before_exit_code
 
 
 @pytest.mark.thorough
@@ -69,7 +69,7 @@ def test_forked_workers_are_traced(tmp_path: Path) -> None:
 
 def test_a_function_uses_the_files_of_its_constants() -> None:
     call = Call(str(file_of("raftproof.cli.exits")), "exit_code", ["NEGATIVE"])
-    assert file_of("raftproof.verdict") in files_used_by([call])
+    assert file_of("raftproof.common.verdict") in files_used_by([call])
 
 
 def test_every_command_with_a_verdict_is_traced() -> None:
@@ -105,6 +105,6 @@ def test_a_wrong_description_does_not_change_a_replay(tmp_path: Path, monkeypatc
         events = [event | {"pid": 0} for event in document["events"]]
         return document | {"property": "Log Matching", "events": events}
 
-    monkeypatch.setattr("raftproof.report.counterexample_file.counterexample_document", describe_wrongly)
+    monkeypatch.setattr("raftproof.checking.report.counterexample_file.counterexample_document", describe_wrongly)
     write_counterexample(tmp_path)
     assert main(["replay", str(tmp_path / "half-rounded-down-election-safety.json")]) == 1

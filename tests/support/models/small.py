@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raftproof import Property, Result, Simulation, System, check, simulate
-from raftproof.engine import MODES
+from raftproof.checking.engine import MODES
 
 PROCESS_MODES = [mode for mode in MODES if mode != "variables"]
 """The modes that accept a system of processes."""

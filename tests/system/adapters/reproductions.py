@@ -13,9 +13,9 @@ import msgspec
 import pytest
 
 from adapters.catalogue import ADAPTERS, describe
-from raftproof.adapter import ScriptedCluster
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import NO_OPTIONS, ClusterOptions
+from raftproof.judging.adapter import ScriptedCluster
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterOptions
 from raftproof.oracle.steps import TraceState, TraceStep
 from tests.support.toolchains import adapter
 

@@ -5,10 +5,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from adapters.faulty import with_fault
-from raftproof.adapter import AdapterJudgement, AdapterResult, ScriptedCluster, judge_adapter, scripted
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import Adapter
-from raftproof.raft import Bounds
+from raftproof.checking.raft import Bounds
+from raftproof.judging.adapter import AdapterJudgement, AdapterResult, ScriptedCluster, judge_adapter, scripted
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import Adapter
 from tests.support.seeds import discover
 
 ETCD_FAULTS = (

@@ -3,7 +3,7 @@
 import pytest
 
 from adapters.catalogue import ADAPTERS, describe
-from raftproof.adapter import AdapterJudgement, judge_adapter
+from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from tests.support.toolchains import adapter
 
 LIBRARIES = ("etcd_raft_v37", "raft_rs", "dragonboat", "microraft")

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from adapters.catalogue import describe
-from raftproof.adapter import AdapterJudgement, judge_adapter
+from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import KNOWN_NEGLECTS, assert_accepted_but_for_stalled_elections, violated

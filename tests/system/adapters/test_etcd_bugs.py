@@ -5,11 +5,11 @@ from contextlib import closing
 import pytest
 
 from adapters.catalogue import describe
-from raftproof.adapter import judge_adapter
-from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
-from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.schedules.macro_steps import complete, deliver_until_quiet
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

@@ -12,9 +12,9 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import go_program
 from raftproof import check_adapter
-from raftproof.adapter.process import AdapterProcess
-from raftproof.raft import Bounds
-from raftproof.raft.suite import SUITE
+from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.suite import SUITE
+from raftproof.judging.adapter.process import AdapterProcess
 from tests.system.adapters.support import (
     ETCD_FAULTS,
     REMOVED_LEADER,

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.oracle.trace.api import judge_trace
-from tests.checker.oracle.trace.etcd_events import parse_events
+from raftproof.judging.trace.api import judge_trace
+from tests.checker.judging.trace.etcd_events import parse_events
 from tests.conftest import ROOT
 from tests.system.adapters.support import (
     ETCD_FAULTS,

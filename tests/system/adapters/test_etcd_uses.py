@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.checker.oracle.trace.corruptions import changed
-from tests.checker.oracle.trace.etcd_events import judge_events, parse_events
-from tests.checker.oracle.trace.shown import Event
+from tests.checker.judging.trace.corruptions import changed
+from tests.checker.judging.trace.etcd_events import judge_events, parse_events
+from tests.checker.judging.trace.shown import Event
 from tests.conftest import ROOT
 
 TABLE = (ROOT / "docs/reference/traces.md").read_text("utf-8").split("### Supported uses")[1]

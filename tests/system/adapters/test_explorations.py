@@ -8,7 +8,7 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import BUILD
 from raftproof import check_adapter
-from raftproof.raft import Bounds
+from raftproof.checking.raft import Bounds
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     REMOVED_LEADER,

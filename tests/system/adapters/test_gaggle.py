@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.adapter import ScriptedCluster
+from raftproof.judging.adapter import ScriptedCluster
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

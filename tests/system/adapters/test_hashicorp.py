@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 
 from adapters.catalogue import ADAPTERS
-from raftproof.findings.symptoms import Symptom
-from raftproof.threads.api import replay_threads
-from raftproof.threads.generator import INGREDIENTS, RANDOM_ROUNDS, schedule_for
-from raftproof.threads.monitor import SNAPSHOT_LOOP, violations_in
-from raftproof.threads.program import build_simulation
-from raftproof.threads.reproductions import detailed_run
+from raftproof.judging.findings.symptoms import Symptom
+from raftproof.judging.threads.api import replay_threads
+from raftproof.judging.threads.generator import INGREDIENTS, RANDOM_ROUNDS, schedule_for
+from raftproof.judging.threads.monitor import SNAPSHOT_LOOP, violations_in
+from raftproof.judging.threads.program import build_simulation
+from raftproof.judging.threads.reproductions import detailed_run
 from tests.support.toolchains import go_program, supported_go
 
 FOLDER = ADAPTERS / "hashicorp_raft"

@@ -3,9 +3,9 @@
 import pytest
 
 from adapters.catalogue import ADAPTERS
-from raftproof.adapter import ScriptedCluster, judge_adapter
-from raftproof.adapter.findings import reproductions
-from raftproof.adapter.protocol import StoppedError
+from raftproof.judging.adapter import ScriptedCluster, judge_adapter
+from raftproof.judging.adapter.findings import reproductions
+from raftproof.judging.adapter.protocol import StoppedError
 from raftproof.oracle.steps import PreVote
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import AdapterJudgement
-from raftproof.adapter.schedules.membership import lost_promotion
+from raftproof.judging.adapter import AdapterJudgement
+from raftproof.judging.adapter.schedules.membership import lost_promotion
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from adapters.faulty import with_fault
-from raftproof.adapter import AdapterJudgement, scripted
+from raftproof.judging.adapter import AdapterJudgement, scripted
 from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

@@ -3,8 +3,8 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import scripted
-from raftproof.adapter.protocol import StoppedError
+from raftproof.judging.adapter import scripted
+from raftproof.judging.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

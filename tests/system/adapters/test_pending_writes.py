@@ -4,9 +4,9 @@ from contextlib import nullcontext
 
 import pytest
 
-from raftproof.adapter import ScriptedCluster, judge_adapter, scripted
-from raftproof.report.findings.adapters import adapter_report
-from tests.checker.adapter.adapters import discover_rejection
+from raftproof.judging.adapter import ScriptedCluster, judge_adapter, scripted
+from raftproof.judging.report.adapters import adapter_report
+from tests.checker.judging.adapter.adapters import discover_rejection
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import KNOWN_NEGLECTS
 

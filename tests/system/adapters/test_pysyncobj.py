@@ -7,8 +7,8 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from adapters.faulty import FAULTS, with_fault
 from adapters.toolchains import python_command
-from raftproof.adapter import ScriptedCluster, scripted
-from raftproof.judgement import Violation
+from raftproof.judging.adapter import ScriptedCluster, scripted
+from raftproof.judging.judgement import Violation
 from raftproof.oracle.errors import InconclusiveError
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter, building

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from adapters.faulty import FAULTS, with_fault
-from raftproof.adapter import ScriptedCluster, scripted
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import ClusterOptions
+from raftproof.judging.adapter import ScriptedCluster, scripted
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import ClusterOptions
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     KNOWN_NEGLECTS,

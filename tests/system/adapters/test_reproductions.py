@@ -11,7 +11,7 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import BUILD
-from raftproof.adapter.process import AdapterProcess
+from raftproof.judging.adapter.process import AdapterProcess
 from tests.support.toolchains import adapter
 
 SCRIPT = ADAPTERS / "reproduce.sh"

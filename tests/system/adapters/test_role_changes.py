@@ -2,7 +2,7 @@
 
 import pytest
 
-from raftproof.adapter import scripted
+from raftproof.judging.adapter import scripted
 from tests.support.toolchains import adapter
 
 

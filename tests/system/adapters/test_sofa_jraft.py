@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import AdapterJudgement, scripted
+from raftproof.judging.adapter import AdapterJudgement, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from raftproof.launcher import Ports, ServerProcess, launch, start_cluster, wait_for_leader
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.launcher import Ports, ServerProcess, launch, start_cluster, wait_for_leader
+from raftproof.serving.torture.processes.ports import free_ports
 
 MAX_WAIT_S = 60.0
 """Timeout in seconds. An idle machine needs about one."""

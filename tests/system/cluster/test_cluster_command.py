@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from raftimpl.node.storage.data_dir import IDENTITY
-from raftproof import launcher
 from raftproof.cli.main import main
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving import launcher
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, running
 
 COMMAND = [sys.executable, "-m", "raftproof", "cluster"]

@@ -17,11 +17,11 @@ from raftimpl.node.limits import Limits
 from raftimpl.node.records import Member, MemberChange
 from raftimpl.node.transport.dialer import valid_urls
 from raftimpl.store.requests import Put
-from raftproof.launcher import launch
-from raftproof.torture.mutants import AppendsStaleChanges
-from raftproof.torture.processes.ports import free_ports
-from raftproof.torture.simulated.server import moved
-from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+from raftproof.serving.launcher import launch
+from raftproof.serving.torture.mutants import AppendsStaleChanges
+from raftproof.serving.torture.processes.ports import free_ports
+from raftproof.serving.torture.simulated.server import moved
+from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
 from tests.impl.server.machines import Machines, on_machines, until
 from tests.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running

@@ -22,8 +22,8 @@ from raftimpl.server.config.options import ServerConfiguration, ServerOptions
 from raftimpl.store import errors
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
 from raftproof.cli.main import main
-from raftproof.launcher import launch
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.launcher import launch
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
 from tests.impl.node.replicas import from_snapshot, new_replica
 from tests.impl.node.transport.test_tls import certificates

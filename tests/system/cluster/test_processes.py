@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.system.cluster.processes import GatewayError, encoded, running
 
 

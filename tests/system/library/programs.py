@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 
 PYTHON = os.environ.get("LIBRARY_PYTHON", sys.executable)
 

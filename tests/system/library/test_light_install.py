@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.version import __version__
+from raftproof.common.version import __version__
 from tests.system.library.programs import PYTHON
 
 LISTING = """

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.conftest import ROOT
 
 DJANGO_SETTINGS = "--settings=examples.with_django.settings"

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.support import toolchains
 from tests.system.cluster.processes import Client
 from tests.system.differential.systems import SYSTEMS, program_of, server_at, started

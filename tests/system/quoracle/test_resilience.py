@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 from adapters.toolchains import UnavailableError, python_command
-from raftproof.prove import Deployment, check_deployment
-from tests.checker.prove.quorum.brute_force import Tree, text_of
+from raftproof.proving import Deployment, check_deployment
+from tests.checker.proving.quorum.brute_force import Tree, text_of
 
 
 def random_tree(random: Random, names: list[str], depth: int) -> Tree:

@@ -187,7 +187,7 @@ impl Monitors {
         }
     }
 
-    /// Compute the first four families of raftproof/adapter/tapes/features.py.
+    /// Compute the first four families of raftproof/judging/adapter/tapes/features.py.
     fn record_features(&mut self, server: usize, input: u32, seen: &[Seen], has_changed: bool, has_output: bool) {
         let (local, ignorance) = self.abstract_states[server];
         let now = self.abstract_state(server, &seen[server]);

@@ -441,7 +441,7 @@ impl<'a, S: Server> World<'a, S> {
 
 const UNITS_PER_TICK: i64 = 1_000_000;
 
-/// Keeps the running clocks within their drift, as raftproof/adapter/clocks.py explains.
+/// Keeps the running clocks within their drift, as raftproof/judging/adapter/clocks.py explains.
 #[derive(Default)]
 pub struct Clocks {
     /// The servers whose clocks run, sorted by their last tick.

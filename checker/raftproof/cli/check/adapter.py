@@ -8,25 +8,25 @@ from pathlib import Path
 
 import typer
 
-from raftproof.adapter.capabilities import capabilities_of
-from raftproof.adapter.explore.api import check_adapter
-from raftproof.adapter.explore.bounds import DEFAULT_EXPLORATIONS, OF_OUR_CORE, explorations_for
-from raftproof.adapter.explore.result import AdapterResult
-from raftproof.adapter.explore.search import ExplorationSummary
-from raftproof.adapter.findings.saved import write_schedule
-from raftproof.adapter.process import RESPONSE_TIMEOUT_S
-from raftproof.adapter.starting import running
-from raftproof.cli.bounds import named_bounds, refuse_options
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.cli.check.bounds import named_bounds, refuse_options
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.errors import UsageError
-from raftproof.files import write_file
+from raftproof.common.errors import UsageError
+from raftproof.common.files import write_file
+from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.explore.api import check_adapter
+from raftproof.judging.adapter.explore.bounds import DEFAULT_EXPLORATIONS, OF_OUR_CORE, explorations_for
+from raftproof.judging.adapter.explore.result import AdapterResult
+from raftproof.judging.adapter.explore.search import ExplorationSummary
+from raftproof.judging.adapter.findings.saved import write_schedule
+from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.starting import running
+from raftproof.judging.report import explorations as report
+from raftproof.narration.page import Page, html
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.raft.bounds import Bounds
-from raftproof.report.findings import explorations as report
-from raftproof.report.web.page import Page, html
 
 NOT_FOR_ADAPTERS = {
     ("model", "settings", "rules", "mutant"): "which checks the adapter's library instead",

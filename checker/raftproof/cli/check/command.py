@@ -11,9 +11,26 @@ from typing import Annotated, Any, NamedTuple
 
 import typer
 
-from raftproof.budget import SearchLimits, default_memory
+from raftproof.checking.engine import MODES, Mode, Result, TooManyStatesError
+from raftproof.checking.engine.checking import run_check
+from raftproof.checking.engine.modes import require_mergeable_states
+from raftproof.checking.engine.symmetry import MAX_PERMUTATIONS
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.check.quick_bounds import choose_quick_bounds, next_larger_bounds
+from raftproof.checking.raft.check.route import LevelResult, RaftCheck, Resources, new_check, plan_levels, run_levels
+from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.properties import on_request, raft_properties
+from raftproof.checking.raft.rules import variant_name, variant_named
+from raftproof.checking.raft.selection import select_properties
+from raftproof.checking.raft.suite import Exploration
+from raftproof.checking.raft.suite.results import SuiteResults, collect_results
+from raftproof.checking.raft.suite.runs import run_suite
+from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
+from raftproof.checking.raft.system import raft_system
+from raftproof.checking.report import dot, graphml
+from raftproof.checking.report.labels import Labels, labels_for
 from raftproof.cli import options as o
-from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
+from raftproof.cli.check.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
 from raftproof.cli.check.levels_report import (
     CheckWithProgress,
     LevelPrinter,
@@ -29,30 +46,13 @@ from raftproof.cli.check.suite import SuitePrinter, exploration_documents, first
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr, pulsing
-from raftproof.engine import MODES, Mode, Result, TooManyStatesError
-from raftproof.engine.checking import run_check
-from raftproof.engine.modes import require_mergeable_states
-from raftproof.engine.symmetry import MAX_PERMUTATIONS
-from raftproof.errors import UsageError, known_name
-from raftproof.files import require_directory, require_writable, write_file
+from raftproof.common.budget import SearchLimits, default_memory
+from raftproof.common.errors import UsageError, known_name
+from raftproof.common.files import require_directory, require_writable, write_file
+from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.common.wording import counted
 from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.check.quick_bounds import choose_quick_bounds, next_larger_bounds
-from raftproof.raft.check.route import LevelResult, RaftCheck, Resources, new_check, plan_levels, run_levels
-from raftproof.raft.labels import RaftLabels
-from raftproof.raft.properties import on_request, raft_properties
-from raftproof.raft.rules import variant_name, variant_named
-from raftproof.raft.selection import select_properties
-from raftproof.raft.suite import Exploration
-from raftproof.raft.suite.results import SuiteResults, collect_results
-from raftproof.raft.suite.runs import run_suite
-from raftproof.raft.suite.selection import select_explorations, suite_property_names
-from raftproof.raft.system import raft_system
-from raftproof.report import dot, graphml
-from raftproof.report.labels import Labels, labels_for
-from raftproof.tasks import Tasks, tasks_on
-from raftproof.wording import counted
 
 MAX_CASES = 1_000
 
@@ -411,7 +411,7 @@ def save_graph(
     options: GraphOptions, system: System, properties: Sequence[Property], symmetry: bool, labels: Labels
 ) -> str:
     """Write the state graph; return a line about it. Raises UsageError if it has too many states."""
-    from raftproof.report.graph import state_graph  # networkx is slow to import
+    from raftproof.checking.report.graph import state_graph  # networkx is slow to import
 
     try:
         with progress_on_stderr("check") as progress:

@@ -8,22 +8,22 @@ from typing import Any
 
 import typer
 
-from raftproof.budget import LimitKind
+from raftproof.checking.engine import Mode, Result
+from raftproof.checking.engine.case_split import Case
+from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
+from raftproof.checking.raft.check.quick_bounds import LONG_S, estimate_seconds
+from raftproof.checking.raft.check.route import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
+from raftproof.checking.raft.liveness.continuations import lifting_text
+from raftproof.checking.raft.rules import variant_options, variant_text
+from raftproof.checking.raft.terms import UNCOUNTED
+from raftproof.checking.report.text import MARKS
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.report import ReportOptions, ResultReport, result_report
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.engine import Mode, Result
-from raftproof.engine.case_split import Case
-from raftproof.errors import UsageError
-from raftproof.raft.bounds import MAX_COUNT, Bounds
-from raftproof.raft.check.quick_bounds import LONG_S, estimate_seconds
-from raftproof.raft.check.route import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
-from raftproof.raft.liveness.continuations import lifting_text
-from raftproof.raft.rules import variant_options, variant_text
-from raftproof.raft.terms import UNCOUNTED
-from raftproof.report.text import MARKS
-from raftproof.wording import counted, counted_states
-from raftproof.wrapping import wrapped, wrapped_list
+from raftproof.common.budget import LimitKind
+from raftproof.common.errors import UsageError
+from raftproof.common.report.wrapping import wrapped, wrapped_list
+from raftproof.common.wording import counted, counted_states
 
 LEVEL_MARKS = MARKS | {"vacuous": "-"}
 

@@ -6,21 +6,21 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, NamedTuple
 
+from raftproof.checking.engine import Counterexample, Result, Simulation
+from raftproof.checking.engine.result import Arc
+from raftproof.checking.engine.semantics import execute_inputs, execute_start, execute_step
+from raftproof.checking.explorer.system_explorer import Explorer, first_steps_of
+from raftproof.checking.raft.coverage.source import new_measurement, reports_of_functions
+from raftproof.checking.report import result_document
+from raftproof.checking.report.counterexample_text import counterexample_text
+from raftproof.checking.report.document import counterexample_document
+from raftproof.checking.report.raft_narrator import narrator_for
+from raftproof.checking.report.text import result_rows, row, verdict_text
 from raftproof.cli.check.report import ResultReport, file_stem, not_covered_lines, save_pictures
-from raftproof.engine import Counterexample, Result, Simulation
-from raftproof.engine.result import Arc
-from raftproof.engine.semantics import execute_inputs, execute_start, execute_step
+from raftproof.common.wording import counted
 from raftproof.model import PropertyKind, System, Value
 from raftproof.model.actions import variables_of
 from raftproof.model.files import MODULE, ModelFile
-from raftproof.raft.coverage.source import new_measurement, reports_of_functions
-from raftproof.report import result_document
-from raftproof.report.counterexample_text import counterexample_text
-from raftproof.report.document import counterexample_document
-from raftproof.report.narration.raft import narrator_for
-from raftproof.report.text import result_rows, row, verdict_text
-from raftproof.report.web.system_explorer import Explorer, first_steps_of
-from raftproof.wording import counted
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
 """Lines that coverage leaves out: a search need not record an input that has no effect."""

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from raftproof.budget import SearchLimits
-from raftproof.engine import Mode
-from raftproof.files import require_directory, require_writable
-from raftproof.tasks import require_valid_workers
+from raftproof.checking.engine import Mode
+from raftproof.common.budget import SearchLimits
+from raftproof.common.files import require_directory, require_writable
+from raftproof.common.tasks import require_valid_workers
 
 
 @dataclass(frozen=True)

@@ -7,28 +7,26 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from raftproof.engine import Counterexample, Result, Simulation
-from raftproof.files import write_file
-from raftproof.model import PropertyKind
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.coverage.situations import SituationCount, count_situations
-from raftproof.raft.coverage.source import Coverage, coverage_of
-from raftproof.raft.labels import RaftLabels
-from raftproof.raft.liveness.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
-from raftproof.raft.liveness.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
-from raftproof.raft.liveness.survey import (
+from raftproof.checking.engine import Counterexample, Result, Simulation
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.coverage.situations import SituationCount, count_situations
+from raftproof.checking.raft.coverage.source import Coverage, coverage_of
+from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.liveness.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
+from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
+from raftproof.checking.raft.liveness.survey import (
     CHAIN_TICKS_PER_TIMEOUT,
     MAX_EXPECTED_TIMEOUTS,
     MAX_EXPECTED_TIMEOUTS_WITH_PAUSES,
     SurveyCounts,
 )
-from raftproof.raft.process import has_fixed_members
-from raftproof.raft.properties import ABOUT_MAJORITIES, raft_properties
-from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
-from raftproof.report import itf_document, result_document
-from raftproof.report.counterexample_file import narrated, recorded
-from raftproof.report.counterexample_text import counterexample_text, mermaid
-from raftproof.report.coverage import (
+from raftproof.checking.raft.process import has_fixed_members
+from raftproof.checking.raft.properties import ABOUT_MAJORITIES, raft_properties
+from raftproof.checking.raft.rules import split_name, variant_named, variant_options, variant_text
+from raftproof.checking.report import itf_document, result_document
+from raftproof.checking.report.counterexample_file import narrated, recorded
+from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
+from raftproof.checking.report.coverage import (
     coverage_document,
     coverage_lines,
     coverage_summary,
@@ -36,14 +34,16 @@ from raftproof.report.coverage import (
     situation_lines,
     unchecked_rules,
 )
-from raftproof.report.json_text import json_text
-from raftproof.report.narration.records import Narration
-from raftproof.report.svg import svg
-from raftproof.report.text import result_rows, row, verdict_text
-from raftproof.report.web.page import Page, html
-from raftproof.version import __version__
-from raftproof.wording import counted, listed
-from raftproof.wrapping import abridged, wrapped, wrapped_list
+from raftproof.checking.report.text import result_rows, row, verdict_text
+from raftproof.common.files import write_file
+from raftproof.common.report.json_text import json_text
+from raftproof.common.report.wrapping import abridged, wrapped, wrapped_list
+from raftproof.common.version import __version__
+from raftproof.common.wording import counted, listed
+from raftproof.model import PropertyKind
+from raftproof.narration.page import Page, html
+from raftproof.narration.records import Narration
+from raftproof.narration.svg import svg
 
 FIXED_MEMBERS = "fixed: these rules refuse membership changes, so none was explored"
 

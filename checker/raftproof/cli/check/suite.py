@@ -7,22 +7,22 @@ from collections.abc import Callable, Sequence
 from itertools import cycle
 from typing import Any
 
+from raftproof.checking.engine import Result
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.liveness.continuations import lifted_restrictions
+from raftproof.checking.raft.liveness.survey import SurveyCounts
+from raftproof.checking.raft.rules import describe_variant
+from raftproof.checking.raft.suite import SUITE, Exploration
+from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
+from raftproof.checking.report.document import result_document
+from raftproof.checking.report.text import row, row_prefix
 from raftproof.cli.check.report import recovery_summary
 from raftproof.cli.progress import PLAIN_INTERVAL_SECONDS
 from raftproof.cli.terminal import unescaped
-from raftproof.engine import Result
-from raftproof.raft.bounds import Bounds
-from raftproof.raft.labels import RaftLabels
-from raftproof.raft.liveness.continuations import lifted_restrictions
-from raftproof.raft.liveness.survey import SurveyCounts
-from raftproof.raft.rules import describe_variant
-from raftproof.raft.suite import SUITE, Exploration
-from raftproof.raft.suite.results import SuiteResults, without_difference_property
-from raftproof.report.document import result_document
-from raftproof.report.text import row, row_prefix
-from raftproof.verdict import POSITIVE
-from raftproof.wording import counted, counted_states, listed, sentence
-from raftproof.wrapping import text_columns, wrapped, wrapped_list
+from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
+from raftproof.common.verdict import POSITIVE
+from raftproof.common.wording import counted, counted_states, listed, sentence
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 

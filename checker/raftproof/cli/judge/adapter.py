@@ -7,28 +7,28 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.adapter.api import judge_adapter, replay_schedule, write_baseline
-from raftproof.adapter.findings.baseline import read_baseline
-from raftproof.adapter.process import RESPONSE_TIMEOUT_S
-from raftproof.adapter.suite.rounds import METHODS
-from raftproof.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
-from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.checking.raft.rules import variant_name, variant_options
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_network
+from raftproof.cli.check.bounds import parse_network
 from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
-from raftproof.errors import UsageError
-from raftproof.imports import interpreter_command
-from raftproof.raft.rules import variant_name, variant_options
-from raftproof.report.findings.adapters import adapter_report
-from raftproof.report.findings.duties import promises_text
-from raftproof.wording import counted
+from raftproof.common.errors import UsageError
+from raftproof.common.imports import interpreter_command
+from raftproof.common.wording import counted
+from raftproof.judging.adapter.api import judge_adapter, replay_schedule, write_baseline
+from raftproof.judging.adapter.findings.baseline import read_baseline
+from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.suite.rounds import METHODS
+from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
+from raftproof.judging.adapter.verdict import AdapterJudgement
+from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.duties import promises_text
 
-REFERENCE_ADAPTER = "raftproof.adapter.reference"
+REFERENCE_ADAPTER = "raftproof.judging.adapter.reference"
 
 CONFLICTS = {"replay": ["effort", "only", "servers", "seed", "network", "coverage"]}
 
@@ -136,7 +136,7 @@ def adapter(
       raftproof judge adapter ./adapter --replay found/finding-1-election-safety.json
       raftproof judge adapter ./adapter --write-baseline baseline.toml
       raftproof judge adapter ./adapter --baseline baseline.toml --junit raft.xml
-      raftproof judge adapter "python -m raftproof.adapter.reference --mutant commit-old-terms"
+      raftproof judge adapter "python -m raftproof.judging.adapter.reference --mutant commit-old-terms"
     """
     program = adapter_command(command, rules)
     f.require_no_conflicts(f.given_options(context), CONFLICTS)

@@ -8,12 +8,12 @@ import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.output import print_text, write_document
-from raftproof.errors import UsageError
-from raftproof.files import require_writable, write_file
-from raftproof.report.findings.content import PAGE_NAME, FindingsReport
-from raftproof.report.findings.documents import junit_report, report_document
-from raftproof.report.findings.page import save_report
-from raftproof.report.findings.text import report_text
+from raftproof.common.errors import UsageError
+from raftproof.common.files import require_writable, write_file
+from raftproof.judging.report.content import PAGE_NAME, FindingsReport
+from raftproof.judging.report.documents import junit_report, report_document
+from raftproof.judging.report.page import save_report
+from raftproof.judging.report.text import report_text
 
 SUITE = o.OptionGroup("The suite")
 

@@ -9,26 +9,26 @@ from typing import Annotated, Any, cast
 
 import typer
 
-from raftproof.budget import SearchProgress, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge import history_report
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.errors import FormatError, UsageError
-from raftproof.files import require_writable, write_file
-from raftproof.history import UNKNOWN, HistoryJudgement
-from raftproof.history.catalogue import FORMATS, MODELS
-from raftproof.history.formats.folders import find_runs
-from raftproof.history.gaps import DOUBT_NAMES
-from raftproof.history.judge import EXPLANATION_ROUND, MAX_CONFIGURATIONS, judge_history
-from raftproof.history.loading import ValueText
-from raftproof.history.models.transactions import ISOLATION_LEVELS
-from raftproof.judgement import JudgeInterrupt
-from raftproof.report.history_picture import page, picture, require_picture
-from raftproof.tasks import Tasks, tasks_on
-from raftproof.wrapping import wrapped
+from raftproof.common.budget import SearchProgress, default_memory
+from raftproof.common.errors import FormatError, UsageError
+from raftproof.common.files import require_writable, write_file
+from raftproof.common.report.wrapping import wrapped
+from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.judging.history import UNKNOWN, HistoryJudgement
+from raftproof.judging.history.catalogue import FORMATS, MODELS
+from raftproof.judging.history.formats.folders import find_runs
+from raftproof.judging.history.gaps import DOUBT_NAMES
+from raftproof.judging.history.judge import EXPLANATION_ROUND, MAX_CONFIGURATIONS, judge_history
+from raftproof.judging.history.loading import ValueText
+from raftproof.judging.history.models.transactions import ISOLATION_LEVELS
+from raftproof.judging.judgement import JudgeInterrupt
+from raftproof.judging.report.history_picture import page, picture, require_picture
 
 HISTORY = o.OptionGroup("The history")
 STORE = o.OptionGroup("The expected behaviour")

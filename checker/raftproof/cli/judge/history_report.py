@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from raftproof.errors import FormatError
-from raftproof.judgement import Judgement, document_of
-from raftproof.report.junit import JunitCase, junit_outcome, junit_xml
-from raftproof.verdict import BaseResult, Conclusion, Verdict
-from raftproof.wording import printable
+from raftproof.common.errors import FormatError
+from raftproof.common.report.junit import JunitCase, junit_outcome, junit_xml
+from raftproof.common.verdict import BaseResult, Conclusion, Verdict
+from raftproof.common.wording import printable
+from raftproof.judging.judgement import Judgement, document_of
 
 UNREADABLE = "unreadable"
 """Labels the inconclusive result for a file if that file is invalid. The other files are still judged."""

@@ -1,8 +1,8 @@
 """The output of `judge history` and `judge trace`, which report a single judgement."""
 
 from raftproof.cli.output import print_text, write_document
-from raftproof.judgement import Judgement, document_of
-from raftproof.report.findings.judgements import judgement_text
+from raftproof.judging.judgement import Judgement, document_of
+from raftproof.judging.report.judgements import judgement_text
 
 
 def print_judgement(judgement: Judgement, not_covered: str, json_target: str | None, verbose: bool) -> None:

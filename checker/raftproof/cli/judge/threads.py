@@ -15,17 +15,17 @@ from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
-from raftproof.errors import UsageError
-from raftproof.report.findings.content import FindingsReport
-from raftproof.report.findings.course import course_report
-from raftproof.report.findings.threads import threads_report
-from raftproof.report.narration.threads import log_lines
-from raftproof.threads.api import Builder, Progress, judge_program, replay_program
-from raftproof.threads.generator import INGREDIENTS
-from raftproof.threads.lab import build_lab
-from raftproof.threads.lab.api import faults_beyond
-from raftproof.threads.lab.course import run_course_tests
-from raftproof.threads.program import build_simulation
+from raftproof.common.errors import UsageError
+from raftproof.judging.report.content import FindingsReport
+from raftproof.judging.report.course import course_report
+from raftproof.judging.report.narrators.threads import log_lines
+from raftproof.judging.report.threads import threads_report
+from raftproof.judging.threads.api import Builder, Progress, judge_program, replay_program
+from raftproof.judging.threads.generator import INGREDIENTS
+from raftproof.judging.threads.lab import build_lab
+from raftproof.judging.threads.lab.api import faults_beyond
+from raftproof.judging.threads.lab.course import run_course_tests
+from raftproof.judging.threads.program import build_simulation
 
 COURSE = o.OptionGroup("The course's own tests instead of the suite")
 

@@ -5,16 +5,16 @@ from typing import Annotated
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_network
+from raftproof.cli.check.bounds import parse_network
 from raftproof.cli.exits import exit_code
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
-from raftproof.errors import known_name
-from raftproof.files import require_writable
-from raftproof.judgement import JudgeInterrupt
-from raftproof.oracle.trace.api import judge_trace
-from raftproof.oracle.trace.formats import FORMATS
+from raftproof.common.errors import known_name
+from raftproof.common.files import require_writable
+from raftproof.judging.judgement import JudgeInterrupt
+from raftproof.judging.trace.api import judge_trace
+from raftproof.judging.trace.formats import FORMATS
 
 FILE = typer.Argument(metavar="FILE", help='The trace file, optionally gzipped; "-" reads stdin.')
 FORMAT = JUDGING.option(

@@ -10,6 +10,7 @@ from typing import Annotated, NamedTuple
 import typer
 
 from raftimpl.core.raft import Raft
+from raftproof.checking.raft.rules import code_of, variant_name, variant_named
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
@@ -28,18 +29,17 @@ from raftproof.cli.prove.stages import (
     SpecificationStage,
     Subject,
 )
-from raftproof.errors import UsageError
-from raftproof.files import require_writable
-from raftproof.prove import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
-from raftproof.prove.code import theorems as code
-from raftproof.prove.code.quorums import with_quorum_rules
-from raftproof.prove.custom_quorums import names_servers
-from raftproof.prove.liveness import theorems as liveness
-from raftproof.prove.quorum import theorems as quorum
-from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, load_certificate
-from raftproof.raft.rules import code_of, variant_name, variant_named
-from raftproof.report.proofs.document import ProofReport
-from raftproof.tasks import Tasks, tasks_on
+from raftproof.common.errors import UsageError
+from raftproof.common.files import require_writable
+from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.proving import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
+from raftproof.proving.code import theorems as code
+from raftproof.proving.code.quorums import with_quorum_rules
+from raftproof.proving.custom_quorums import names_servers
+from raftproof.proving.liveness import theorems as liveness
+from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.report.document import ProofReport
+from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, load_certificate
 from raftspec.proof import RAFT
 
 MAX_SEED = 2**31 - 1

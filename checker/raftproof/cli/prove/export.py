@@ -4,11 +4,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from raftproof.cli import options as o
-from raftproof.files import require_directory
-from raftproof.prove import collect_queries
-from raftproof.report.proofs.document import ProofReport
-from raftproof.wording import counted, listed_briefly
-from raftproof.wrapping import wrapped
+from raftproof.common.files import require_directory
+from raftproof.common.report.wrapping import wrapped
+from raftproof.common.wording import counted, listed_briefly
+from raftproof.proving import collect_queries
+from raftproof.proving.report.document import ProofReport
 
 SMTLIB = o.OUTPUT.option("DIR", "Export each theorem's queries to this directory in SMT-LIB, for another solver.")
 

@@ -2,19 +2,19 @@
 
 from functools import cache
 
+from raftproof.checking.raft.suite import SUITE
 from raftproof.cli.prove.report import MAIN_THEOREMS
 from raftproof.cli.prove.stages import Subject
-from raftproof.errors import UsageError, unknown_name
-from raftproof.prove.code import theorems as code
-from raftproof.prove.liveness import theorems as liveness
-from raftproof.prove.liveness.logic import Lemma, RunFact
-from raftproof.prove.quorum import theorems as quorum
-from raftproof.prove.safety import induction
-from raftproof.prove.safety.dependencies import propositions_of
-from raftproof.raft.suite import SUITE
-from raftproof.report.proofs.theorems import INDENT
-from raftproof.wording import counted, find_name, slug_of
-from raftproof.wrapping import wrapped, wrapped_list
+from raftproof.common.errors import UsageError, unknown_name
+from raftproof.common.report.wrapping import wrapped, wrapped_list
+from raftproof.common.wording import counted, find_name, slug_of
+from raftproof.proving.code import theorems as code
+from raftproof.proving.liveness import theorems as liveness
+from raftproof.proving.liveness.logic import Lemma, RunFact
+from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.report.theorems import INDENT
+from raftproof.proving.safety import induction
+from raftproof.proving.safety.dependencies import propositions_of
 from raftspec.proof import RAFT
 from raftspec.properties import CATALOGUE, REFINES_THE_SPECIFICATION
 

@@ -3,13 +3,13 @@
 from collections.abc import Collection
 from functools import partial
 
-from raftproof.prove.code import theorems as code
-from raftproof.prove.liveness import theorems as liveness
-from raftproof.prove.liveness.views import Restart
-from raftproof.raft.process import Crash
-from raftproof.raft.suite import SUITE
-from raftproof.raft.suite.probes import Clues, probe_all
-from raftproof.tasks import Tasks
+from raftproof.checking.raft.process import Crash
+from raftproof.checking.raft.suite import SUITE
+from raftproof.checking.raft.suite.probes import Clues, probe_all
+from raftproof.common.tasks import Tasks
+from raftproof.proving.code import theorems as code
+from raftproof.proving.liveness import theorems as liveness
+from raftproof.proving.liveness.views import Restart
 
 
 def find_suspects(variant: str, tasks: Tasks) -> list[str]:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from raftproof.checking.raft.suite import SUITE
 from raftproof.cli.prove.names import (
     FAULT_TOLERANCE,
     OVERLAP_THEOREMS,
@@ -15,22 +16,21 @@ from raftproof.cli.prove.names import (
 )
 from raftproof.cli.prove.report import Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
-from raftproof.prove.code import theorems as code
-from raftproof.prove.code.theorems import theorem_phrase
-from raftproof.prove.export.notation import formula_text
-from raftproof.prove.liveness import theorems as liveness
-from raftproof.prove.liveness.logic import RunFact
-from raftproof.prove.quorum import theorems as quorum
-from raftproof.prove.results import describe_missing_proofs
-from raftproof.prove.safety.dependencies import dependencies_of, propositions_of, restrict
-from raftproof.prove.safety.portfolio import Certificate, load_certificate
-from raftproof.raft.suite import SUITE
-from raftproof.report.proofs.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
-from raftproof.report.proofs.document import SYMBOLS
-from raftproof.report.proofs.theorems import INDENT
-from raftproof.verdict import Conclusion, Verdict
-from raftproof.wording import counted, sentence, slug_of
-from raftproof.wrapping import SCREEN_LINES, wrapped
+from raftproof.common.report.wrapping import SCREEN_LINES, wrapped
+from raftproof.common.verdict import Conclusion, Verdict
+from raftproof.common.wording import counted, sentence, slug_of
+from raftproof.proving.code import theorems as code
+from raftproof.proving.code.theorems import theorem_phrase
+from raftproof.proving.export.notation import formula_text
+from raftproof.proving.liveness import theorems as liveness
+from raftproof.proving.liveness.logic import RunFact
+from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.report.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
+from raftproof.proving.report.document import SYMBOLS
+from raftproof.proving.report.theorems import INDENT
+from raftproof.proving.results import describe_missing_proofs
+from raftproof.proving.safety.dependencies import dependencies_of, propositions_of, restrict
+from raftproof.proving.safety.portfolio import Certificate, load_certificate
 from raftspec.proof import RAFT
 
 FIRST_ARGUMENT_THEOREM = "Invariants"

@@ -4,18 +4,18 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
+from raftproof.checking.raft.rules import variant_options
 from raftproof.cli.prove.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
-from raftproof.prove import CodeProof, TheoremResult
-from raftproof.prove.code.replay import Refutation
-from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
-from raftproof.raft.rules import variant_options
-from raftproof.report.proofs.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
-from raftproof.report.proofs.document import SYMBOLS, ProofReport, proof_document
-from raftproof.report.proofs.refutation import advice_lines, refutation_document, refutation_lines
-from raftproof.report.proofs.theorems import INDENT, counterexample_lines, theorem_lines, verdict_sentence
-from raftproof.verdict import Conclusion, Verdict
-from raftproof.wording import counted
-from raftproof.wrapping import wrapped, wrapped_list
+from raftproof.common.report.wrapping import wrapped, wrapped_list
+from raftproof.common.verdict import Conclusion, Verdict
+from raftproof.common.wording import counted
+from raftproof.proving import CodeProof, TheoremResult
+from raftproof.proving.code.replay import Refutation
+from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
+from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
+from raftproof.proving.report.document import SYMBOLS, ProofReport, proof_document
+from raftproof.proving.report.refutation import advice_lines, refutation_document, refutation_lines
+from raftproof.proving.report.theorems import INDENT, counterexample_lines, theorem_lines, verdict_sentence
 from raftspec.proof import RAFT
 
 SHORT_CLAIMS = {

@@ -11,19 +11,19 @@ from typing import Literal
 
 from raftimpl.core.raft import Raft
 from raftproof.cli.progress import status_on_stderr
-from raftproof.files import write_file
-from raftproof.prove import CodeOptions, RuleResult, TheoremResult, conclusion_of, prove_raft
-from raftproof.prove.code import theorems as code
-from raftproof.prove.liveness import theorems as liveness
-from raftproof.prove.queries import Theorem
-from raftproof.prove.quorum import theorems as quorum
-from raftproof.prove.results import describe_unattempted
-from raftproof.prove.safety import induction
-from raftproof.prove.safety.portfolio import Certificate, certificate_document
-from raftproof.report.json_text import json_text
-from raftproof.tasks import Tasks
-from raftproof.verdict import BaseResult, Conclusion
-from raftproof.wording import counted, listed
+from raftproof.common.files import write_file
+from raftproof.common.report.json_text import json_text
+from raftproof.common.tasks import Tasks
+from raftproof.common.verdict import BaseResult, Conclusion
+from raftproof.common.wording import counted, listed
+from raftproof.proving import CodeOptions, RuleResult, TheoremResult, conclusion_of, prove_raft
+from raftproof.proving.code import theorems as code
+from raftproof.proving.liveness import theorems as liveness
+from raftproof.proving.queries import Theorem
+from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.results import describe_unattempted
+from raftproof.proving.safety import induction
+from raftproof.proving.safety.portfolio import Certificate, certificate_document
 from raftspec.logic import Specification
 
 Subject = Literal["quorum", "raft", "code", "liveness"]

@@ -20,7 +20,7 @@ from raftimpl.http2 import frames as h2
 from raftimpl.http2.frames import PREFACE, settings
 from raftimpl.http2.headers import HeaderDecoder
 from raftimpl.net import failures, listener
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.local_backend import LocalBackend
 from tests.impl.etcd.wire.test_client_port import START, call, frames, post, talk

@@ -19,7 +19,7 @@ from raftimpl.node.storage.data_dir import Members
 from raftimpl.server.backend import NodeBackend
 from raftimpl.store.machine import StoreMachine
 from raftimpl.store.requests import Response, Write
-from raftproof.torture.simulated.virtual_time import run
+from raftproof.serving.torture.simulated.virtual_time import run
 from tests.impl.node.driver.virtual_io import MemoryDisk, MessageNetwork, MessageTransport
 
 T = TypeVar("T")

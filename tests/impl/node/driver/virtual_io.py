@@ -13,7 +13,7 @@ from raftimpl.net.expiry import ExpiryMonitor
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import DiskError, MissingSnapshotError
 from raftimpl.node.transport.protocol import ClockedMessage, decode_message
-from raftproof.torture.nemesis import Link
+from raftproof.serving.torture.nemesis import Link
 
 MIN_SYNC_S = 0.0001
 MAX_SYNC_S = 0.005

@@ -34,7 +34,7 @@ from raftimpl.node.transport.protocol import (
 from raftimpl.node.transport.tcp import MAX_UNIDENTIFIED, TcpTransport
 from raftimpl.store.machine import StoreMachine
 from raftimpl.store.requests import Put
-from raftproof.torture.processes.ports import free_ports
+from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.node.replicas import encode_batch, new_replica
 from tests.impl.node.storage.directories import membership_view_of
 

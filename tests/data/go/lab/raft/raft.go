@@ -1,5 +1,5 @@
 // Package raft is a small Raft behind the interface of the 6.824 / 6.5840 lab. It is only a subject for the tests of
-// `judge lab`, which plant bugs in copies of it: see tests/checker/threads/lab/bugs.py.
+// `judge lab`, which plant bugs in copies of it: see tests/checker/judging/threads/lab/bugs.py.
 package raft
 
 import (

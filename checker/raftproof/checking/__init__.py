@@ -1,0 +1,1 @@
+"""Explore every behaviour of small clusters: `raftproof check`."""

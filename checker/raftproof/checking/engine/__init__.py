@@ -1,0 +1,55 @@
+"""Engines that explore every behaviour of a system. No engine knows Raft.
+
+Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
+of all searches), `modes` (the order of the searches), and `checking` (`check`, which runs them).
+
+- Faster searches: `abstraction`, `subsumption`, and `bfs` with its `tables` and `jit`. They use `symmetry`.
+- Properties: `monitor` for safety, `liveness` and `fairness` for liveness and deadlock.
+- Models of `shared_variables`: `variables`.
+- After a search: `counterexamples`, `shrinking`, `audit`, and `result`.
+- Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
+"""
+
+from typing import TYPE_CHECKING
+
+from raftproof.common.budget import Limit, LimitKind, SearchProgress
+from raftproof.common.imports import lazy_exports
+
+if TYPE_CHECKING:
+    from raftproof.checking.engine.checking import check
+    from raftproof.checking.engine.graph import TooManyStatesError
+    from raftproof.checking.engine.modes import MODES, Mode
+    from raftproof.checking.engine.result import (
+        Counterexample,
+        Event,
+        GlobalState,
+        PropertyResult,
+        Result,
+        Unused,
+    )
+    from raftproof.checking.engine.simulation.scheduler import Faults
+    from raftproof.checking.engine.simulation.walks import SimulatedProperty, Simulation, simulate
+
+__all__ = [
+    "MODES",
+    "Counterexample",
+    "Event",
+    "Faults",
+    "GlobalState",
+    "Limit",
+    "LimitKind",
+    "Mode",
+    "PropertyResult",
+    "Result",
+    "SearchProgress",
+    "SimulatedProperty",
+    "Simulation",
+    "TooManyStatesError",
+    "Unused",
+    "check",
+    "simulate",
+]
+
+__getattr__ = lazy_exports(
+    __name__, __all__, ("result", "modes", "checking", "graph", "simulation.scheduler", "simulation.walks")
+)

@@ -1,0 +1,112 @@
+"""The names of abstract states, and the choice of one canonical name among those that are equal under symmetry."""
+
+from functools import cache
+from typing import NamedTuple
+
+from raftproof.checking.engine.abstraction.numbering import IDENTITY, Numbering
+from raftproof.checking.engine.abstraction.steps import StepTable
+from raftproof.checking.engine.abstraction.voting import VotingCase, no_prediction
+from raftproof.checking.engine.symmetry import Permutation, groups_of
+from raftproof.model import Value
+from raftproof.model.system import require_hashable
+
+
+class StateName(NamedTuple):
+    """Identifies an abstract state within a round, by the facts on which all its concrete states agree."""
+
+    case: VotingCase
+    has_winner: bool
+    """Whether the winner that `case` predicts has already won this round."""
+
+    ghost: int
+    keys: tuple[int, ...]
+
+
+class ProcessKey(NamedTuple):
+    """The facts about one process on which all states of an abstract state agree."""
+
+    declared: Value
+    """The result of `System.abstraction_key`, or None if the system has no such function."""
+
+    state: Value
+    """The whole state of the process if only networks are merged, and otherwise None."""
+
+
+class Naming:
+    """Numbers the keys of the processes, and finds canonical names."""
+
+    def __init__(self, steps: StepTable, merges_only_networks: bool) -> None:
+        self._steps = steps
+        self._abstraction_key = steps.semantics.system.abstraction_key
+        self._includes_states = merges_only_networks
+        self._group = steps.group
+        self._interchangeable = groups_of(steps.semantics.system)
+        self._keys: Numbering[ProcessKey] = Numbering(steps.group, self._permute_key)
+        self._no_prediction = no_prediction(len(steps.addressed_to))
+        self._permuted_key = cache(self._keys.permuted)
+        self._permuted_case = cache(VotingCase.permuted)
+        self._has_pids = cache(lambda key: len(self._keys.orbit(key)) > 1)
+
+        # Each of these is a cached form of the method `_compute_...` of the same name.
+        self.key_after = cache(self._compute_key_after)
+        self._least_prefix = cache(self._compute_least_prefix)
+        self.without_case = cache(self._compute_without_case)
+
+    def _compute_key_after(self, before: int | None, node: int) -> int:
+        """Return a process's abstraction key after it enters a node. `before` is its previous key, or None."""
+        _, state = self._steps.nodes.values[node]
+        declared = None
+        if self._abstraction_key is not None:
+            declared = self._abstraction_key(None if before is None else self._keys.values[before].declared, state)
+            require_hashable(declared, "abstraction_key")
+        return self._keys.number(ProcessKey(declared, state if self._includes_states else None))
+
+    def _permute_key(self, key: ProcessKey, names: Permutation) -> ProcessKey:
+        return ProcessKey(*(None if part is None else self._steps.symmetry.value(part, names) for part in key))
+
+    def _compute_without_case(self, ghost: int, keys: tuple[int, ...]) -> tuple[StateName, int]:
+        """Return the canonical name that has no voting prediction, and the permutation that leads to that name."""
+        return self.canonical(StateName(self._no_prediction, False, ghost, keys))
+
+    def canonical(self, name: StateName) -> tuple[StateName, int]:
+        """Return the canonical image of a name, and the permutation that leads to it."""
+        group = self._group
+        if not group.generators:
+            return name, IDENTITY
+        case, has_winner, ghost, keys = name
+        if len(self._steps.ghosts.orbit(ghost)) > 1 or any(map(self._has_pids, keys)):
+            case, ghost, candidates = self._least_prefix(case, ghost)
+            keys, permutation = min((self._permuted_keys(keys, candidate), candidate) for candidate in candidates)
+        else:
+            permutation = self._sorting_permutation(case, keys)
+            if permutation == IDENTITY:
+                return name, IDENTITY
+            case = self._permuted_case(case, group.values[permutation])
+            keys = self._permuted_keys(keys, permutation)
+        return StateName(case, has_winner, ghost, keys), permutation
+
+    def _permuted_keys(self, keys: tuple[int, ...], permutation: int) -> tuple[int, ...]:
+        old_pids = self._group.values[self._group.inverses[permutation]]
+        return tuple([self._permuted_key(keys[pid], permutation) for pid in old_pids])
+
+    def _sorting_permutation(self, case: VotingCase, keys: tuple[int, ...]) -> int:
+        """Return the permutation that sorts the processes.
+
+        This permutation yields the canonical name, provided that neither the ghost nor any key contains a pid.
+        """
+        winner, stances = case
+        names = list(range(len(keys)))
+        for pids in self._interchangeable:
+            ranked = sorted([(pid != winner, stances[pid], keys[pid], pid) for pid in pids])
+            for new_pid, (_, _, _, pid) in zip(pids, ranked, strict=True):
+                names[pid] = new_pid
+        return self._group.number_of[tuple(names)]
+
+    def _compute_least_prefix(self, case: VotingCase, ghost: int) -> tuple[VotingCase, int, list[int]]:
+        """Return the least image of a case and a ghost, and all permutations that lead to it."""
+        images = [
+            (self._permuted_case(case, names), self._steps.ghosts.permuted(ghost, permutation))
+            for permutation, names in enumerate(self._group.values)
+        ]
+        least = min(images)
+        return *least, [permutation for permutation, image in enumerate(images) if image == least]

@@ -1,0 +1,224 @@
+"""One round (term or ballot) of an abstraction search, and the conditions for exploring rounds separately.
+
+A step belongs to the round in which it ends. Earlier rounds leave two things behind, and neither is assumed harmless:
+
+- *Stale* messages. If an abstract state of an earlier round leads to an abstract state of this round, then all its
+  messages are delivered to the nodes of the later state.
+- *Dormant* nodes, which have not entered this round. Dormant nodes that have the same key and look the same to every
+  property form a *class*. Abstract states store only one node of each class, its *example*, which can do whatever any
+  node of the class can do.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable
+from functools import cache
+
+from raftproof.checking.engine.abstraction.numbering import bits_of, mask_of
+from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, NO_EFFECT, AlarmError, StepTable
+
+
+class RoundSteps:
+    """The steps that end in round `number`. Dormant nodes are merged only if they have the same `signature`."""
+
+    def __init__(
+        self, steps: StepTable, number: int, earlier: "RoundSteps | None", signature: Callable[[int], Hashable]
+    ) -> None:
+        self.steps = steps
+        self.number = number
+        self.sent = 0
+        """The mask of all messages that were sent in this round. `RoundStates.expand` adds to it."""
+        self.ghost_updates: dict[tuple[int, int], int | None] = {}
+        """The next ghost for each (ghost, label) pair that has occurred in this round; None if it is forbidden."""
+        self.departures: defaultdict[int, defaultdict[int, set[int]]] = (
+            earlier.departures if earlier else defaultdict(lambda: defaultdict(set))
+        )
+        """For each later round and each node, the effects that enter that round without a message sent in it."""
+
+        self._arrivals: dict[int, set[int]] = self.departures.pop(number, {})
+        # Every node receives one stale message of each type at once. `deliver_stale` delivers the others later,
+        # because they rarely have a new effect.
+        self._stale_samples: int = self._one_of_each_type(earlier._stale_samples | earlier.sent) if earlier else 0
+        self._stale_delivered: defaultdict[int, int] = defaultdict(int)  # by representative
+        self._earlier_labels: set[int] = set()
+        self._ignored_labels: set[int] = earlier._ignored_labels if earlier else set()
+        if earlier:
+            self._earlier_labels = earlier._earlier_labels | self._images(label for _, label in earlier.ghost_updates)
+
+        self._signature = signature
+        self.examples: dict[int, int] = {}
+        """The example of each dormant node's class."""
+        self._classes: defaultdict[int, list[int]] = defaultdict(list)
+
+        # Each of these is a cached form of the method `_compute_...` of the same name.
+        self._own_effects = cache(self._compute_own_effects)
+        self._waking_effects = cache(self._compute_waking_effects)
+        self._awake_representatives = cache(self._compute_awake_representatives)
+        self._round_of = cache(self._compute_round_of)
+
+    def can_begin(self, ghosts: Collection[int]) -> bool:
+        """Return whether the constraint lets any process enter this round under one of these ghosts."""
+        labels = {self.steps.effects.values[effect].label for effects in self._arrivals.values() for effect in effects}
+        if None in labels:
+            return True
+        return any(
+            self.next_ghost(ghost, label) is not None for ghost in ghosts for label in labels if label is not None
+        )
+
+    def classify_dormant_nodes(self) -> None:
+        """Divide all explored nodes into classes.
+
+        The nodes are first grouped by signature. The groups are then split until every permutation maps each class to a
+        whole class.
+        """
+        nodes = self.steps.nodes
+        dormant = [node for representative in self.steps.inputs for node in nodes.orbit(representative)]
+        examples = _first_with_same({node: self._signature(node) for node in dormant})
+        images = {node: [node, *(nodes.permuted(node, by) for by in self.steps.group.generators)] for node in dormant}
+        while examples != self.examples:
+            self.examples = examples
+            examples = _first_with_same({node: tuple(map(examples.get, images[node])) for node in dormant})
+        for node, example in examples.items():
+            self._classes[example].append(node)
+
+    def nodes_like(self, node: int) -> list[int]:
+        """Return the nodes that a stored node stands for: its whole class if it is an example, or else only itself."""
+        return self._classes.get(node) or [node]
+
+    # Effects
+
+    def own_effects(self, node: int) -> list[int]:
+        """Return the effects that a node can have without any message of this round."""
+        representative, permutation = self.steps.nodes.origin(node)
+        return [self.steps.permuted_effect(effect, permutation) for effect in self._own_effects(representative)]
+
+    def _compute_own_effects(self, node: int) -> list[int]:
+        steps = self.steps
+        if node in self.examples:
+            alike = self._classes[self.examples[node]]
+            return sorted({effect for dormant in alike for effect in self._arrivals.get(dormant, ())})
+        pid, _ = steps.nodes.values[node]
+        effects = steps.input_effects(node)
+        for event in bits_of(self._stale_samples & steps.addressed_to[pid]):
+            effects.append(steps.delivery_effect(node, event, "stale"))
+        return [effect for effect in dict.fromkeys(effects) if self._belongs_here(node, effect)]
+
+    def _one_of_each_type(self, messages: int) -> int:
+        first: dict[type, int] = {}
+        for event in bits_of(messages):
+            first.setdefault(type(self.steps.delivery(event).message), event)
+        return self.steps.with_all_images(mask_of(first.values()))
+
+    def deliver_stale(self, nodes: frozenset[int], stale: int) -> bool:
+        """Deliver messages of earlier rounds to the `nodes` that are not dormant. Return whether any effect is new.
+
+        `stale` must include all permuted images of its messages. A new effect is added to the node's `own_effects`, so
+        the abstract states must then be expanded again.
+        """
+        steps = self.steps
+        has_new_effect = False
+        for node in self._awake_representatives(nodes):
+            pid, _ = steps.nodes.values[node]
+            known = self._own_effects(node)
+            for event in bits_of(stale & steps.addressed_to[pid] & ~self._stale_delivered[node]):
+                effect = steps.delivery_effect(node, event, "stale")
+                if effect not in known and self._belongs_here(node, effect):
+                    known.append(effect)
+                    has_new_effect = True
+            self._stale_delivered[node] |= stale
+        return has_new_effect
+
+    def _compute_awake_representatives(self, nodes: frozenset[int]) -> list[int]:
+        return sorted({self.steps.nodes.origin(node)[0] for node in nodes if node not in self.examples})
+
+    def delivery_effects(self, node: int, event: int) -> list[int]:
+        """Return the effects of delivering a message of this round. A dormant node has the effects of its class."""
+        steps = self.steps
+        if node not in self.examples:
+            effect = steps.delivery_effect(node, event)
+            return [effect] if self._belongs_here(node, effect) else []
+        representative, permutation, event = steps.representative_delivery(node, event)
+        effects = self._waking_effects(self.examples[representative], event)
+        return [steps.permuted_effect(effect, permutation) for effect in effects]
+
+    def _compute_waking_effects(self, example: int, event: int) -> list[int]:
+        """Deliver a message to each dormant node of a class, and return the effects that enter this round."""
+        effects = set()
+        for node in self._classes[example]:
+            effect = self.steps.delivery_effect(node, event, "newer")
+            if effect in effects:
+                continue
+            after = self._round_of(effect)
+            if after is None or after < self.number:
+                self._require_ignored(node, effect)
+            elif self._belongs_here(node, effect):
+                effects.add(effect)
+        return sorted(effects)
+
+    def _belongs_here(self, node: int, effect: int) -> bool:
+        """Return whether an effect must be explored in this round. If it enters a later round, save it for then."""
+        after = self._round_of(effect)
+        if after is None or after <= self.number:
+            return effect not in (NO_EFFECT, IMPOSSIBLE)
+        self._add_departure(self.departures[after], node, effect)
+        return False
+
+    def _add_departure(self, departures: defaultdict[int, set[int]], node: int, effect: int) -> None:
+        """Save an effect and all its images for a later round. That round needs the images if it renames processes."""
+        steps = self.steps
+        queue = [(node, effect)]
+        for node, effect in queue:  # it grows during the loop
+            if effect not in departures[node]:
+                departures[node].add(effect)
+                generators = steps.group.generators
+                queue += [(steps.nodes.permuted(node, by), steps.permuted_effect(effect, by)) for by in generators]
+
+    def _compute_round_of(self, effect: int) -> int | None:
+        node = self.steps.effects.values[effect].node
+        return None if node is None else self.steps.reading(node).round
+
+    def next_ghost(self, ghost: int, label: int) -> int | None:
+        after = self.ghost_updates[ghost, label] = self.steps.next_ghost(ghost, label)
+        return after
+
+    # Side conditions
+
+    def _require_ignored(self, node: int, effect: int) -> None:
+        """Raise AlarmError if a message of this round affects a process that stays in an earlier round.
+
+        Sorting by round would put this delivery before the step that sends the message, so it must do nothing.
+        """
+        after, sent, label = self.steps.effects.values[effect]
+        if label is not None:
+            self.steps.allow(effect)
+            self._ignored_labels |= self._images([label])
+        if sent or after not in (None, node):
+            raise AlarmError(f"a message of round {self.number} may affect a process that stays in an earlier round")
+
+    def verify_ghosts(self, ghosts: Collection[int]) -> None:
+        """Raise AlarmError unless the constraint allows steps of earlier rounds to be moved before this round's steps.
+
+        The reordered steps must still satisfy the constraint, and must lead to the same ghost. `ghosts` lists the
+        ghosts of this round's abstract states.
+        """
+        next_ghost = self.steps.next_ghost
+        for label in sorted(self._ignored_labels):
+            if any(next_ghost(ghost, label) not in (None, ghost) for ghost in ghosts):
+                raise AlarmError("the constraint may count a message that a process of an earlier round ignores")
+        for (ghost, later), middle in self.ghost_updates.items():
+            if middle is None:
+                continue
+            for earlier in self._earlier_labels:
+                unsorted = next_ghost(middle, earlier)
+                if unsorted is not None:
+                    first = next_ghost(ghost, earlier)
+                    if first is None or next_ghost(first, later) != unsorted:
+                        raise AlarmError("the constraint may depend on the order of steps in different rounds")
+
+    def _images(self, labels: Iterable[int]) -> set[int]:
+        return {image for label in labels for image in self.steps.labels.orbit(label)}
+
+
+def _first_with_same(signatures: dict[int, Hashable]) -> dict[int, int]:
+    """Map each node to the first node with the same signature."""
+    first: dict[Hashable, int] = {}
+    return {node: first.setdefault(signature, node) for node, signature in signatures.items()}

@@ -1,0 +1,324 @@
+"""The abstraction search: grows abstract states, round by round, until no step leaves them."""
+
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from functools import cache, partial
+from itertools import product
+
+from raftproof.checking.engine.abstraction.confirmation import GuidedSearch, Waypoint, WaypointGraph
+from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
+from raftproof.checking.engine.abstraction.names import Naming, StateName
+from raftproof.checking.engine.abstraction.rounds import RoundSteps
+from raftproof.checking.engine.abstraction.states import AbstractState, RoundStates
+from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable
+from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
+from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
+from raftproof.checking.engine.audit.determinism import Answers
+from raftproof.checking.engine.counterexamples import witness_depth
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.result import TOO_LARGE, Counterexample, may_be_unreachable, may_be_violated
+from raftproof.checking.engine.semantics import Semantics, describe
+from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
+from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
+from raftproof.model import Property, PropertyKind, System, Value
+
+TICKS_PER_BUDGET_CHECK = 256
+
+MAX_TRIAL_DEPTH = 1_000
+"""A search that has `max_events` also gives up at this depth.
+
+If a runaway counter appears in messages, every state holds a longer network, and memory runs out before `max_events`.
+"""
+
+WALKED_EVENTS_PER_STEP = 100
+MIN_WALKED_EVENTS = 30_000
+MAX_WALKED_EVENTS = 3_000_000
+"""The walks that confirm a finding may try more events after a larger search: small systems have a cheap fallback."""
+
+
+class AbstractionSearch:
+    """The `Engine` of mode "abstraction"."""
+
+    # An abstract state may include unreachable states, so the real ones cannot be counted.
+    all_states = None
+    local_vectors = None
+    stuck = None
+    warning = None
+
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
+        self.semantics = Semantics(system)
+        self.limits = options.limits
+        self.budget = Budget(options.limits, options.progress, is_abstract=True)
+        self.monitor = Monitor(properties)
+        self.symmetry = Symmetry(system, options.symmetry)
+        self.transitions = 0
+        self.depth = 0
+        self.visited_all = False
+        self.limit: Limit | None = None
+        self.inconclusive_reason: str | None = None
+        self.counterexample: Counterexample | None = None
+
+        self._system = system
+        self._confirming_systems = options.confirming_systems or (system,)
+        self._max_events = options.max_events
+        self._ticks = 0
+        self._abstract_monitor = Monitor(properties)  # may record unreachable witnesses, unlike `self.monitor`
+        self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
+        self._merges_only_networks = options.merges_only_networks or system.abstraction_key is None
+        self._naming = Naming(self._steps, self._merges_only_networks)
+        self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
+        self._rounds: list[RoundStates] = []
+        self._graph = WaypointGraph()
+        self._waypoint: Waypoint | None = None  # locates the abstract state that is being expanded
+        self._witness_waypoints: dict[str, Waypoint] = {}
+
+    def run(self) -> None:
+        """Explore until no abstract state grows, then confirm the findings. Raises LimitError."""
+        self.symmetry.verify_initial(self.semantics.initial())
+        try:
+            self._explore_and_confirm()
+        except (LimitError, MemoryError, AsymmetryError):
+            raise
+        except OverflowError as error:
+            self.inconclusive_reason = self.inconclusive_reason or str(error) or describe(error)
+        except Exception as error:  # a model need not be prepared for unreachable states
+            self.inconclusive_reason = self.inconclusive_reason or f"an abstract state causes {describe(error)}"
+        self.visited_all = not (self.inconclusive_reason or self.counterexample)
+
+    def _explore_and_confirm(self) -> None:
+        try:
+            self._explore()
+            if self.symmetry.is_used:
+                self.budget.activity = "verifying the symmetry"
+                verify_symmetry(self._steps, self.monitor.steps_tell_names_apart)
+            self.budget.activity = "confirming that the expected situations occur"
+            self._confirm_witnesses()
+        except AlarmError as alarm:
+            self.inconclusive_reason = str(alarm)  # set first, because the walks may raise or reach a limit
+            self.budget.activity = "looking for a counterexample"
+            self._confirm_violation()
+            if self.counterexample:
+                self.inconclusive_reason = None
+
+    def _explore(self) -> None:
+        current = self._begin_first_round()
+        ghosts = self._explore_round()
+        while current.departures:
+            current = RoundSteps(self._steps, min(current.departures), current, self._signature)
+            if current.can_begin(ghosts):
+                self._begin_next_round(current)
+                ghosts = self._explore_round()
+
+    def _begin_first_round(self) -> RoundSteps:
+        steps = self._steps
+        initial = self.semantics.initial()
+        nodes = [steps.nodes.number(node) for node in enumerate(initial.processes)]
+        number, *others = {steps.reading(node).round for node in nodes}
+        if others:
+            raise AlarmError("the processes start in different rounds")
+        first = RoundSteps(steps, number, None, self._signature)
+        self._rounds.append(RoundStates(first, self._naming))
+        keys = tuple(self._naming.key_after(None, node) for node in nodes)
+        name = StateName(no_prediction(len(nodes)), False, steps.ghosts.number(initial.ghost), keys)
+        network = sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps)
+        self._split_into_cases({name: AbstractState(tuple(frozenset([node]) for node in nodes), network)})
+        return first
+
+    def _begin_next_round(self, current: RoundSteps) -> None:
+        self._steps.require_short(len(self._rounds))
+        self.depth += 1
+        earlier = self._rounds[-1]
+        earlier.drop_caches()
+        current.classify_dormant_nodes()
+        self._rounds.append(RoundStates(current, self._naming))
+        boundary = self._rounds[-1].boundary_after(earlier)
+        for name in boundary:
+            self._graph.predecessors[Waypoint(current.number, name)].add(Waypoint(earlier.round.number, name))
+        self._split_into_cases(boundary)
+
+    def _split_into_cases(self, boundary: dict[StateName, AbstractState]) -> None:
+        """Start the current round by copying each abstract state in `boundary` once for every voting case."""
+        for name, state in boundary.items():
+            for case in voting_cases(len(self._system.processes), self._steps.clock.voting):
+                self._tick()
+                self._rounds[-1].merge(name._replace(case=case), state)
+
+    def _signature(self, node: int) -> Hashable:
+        """Return the facts that later rounds need about a dormant node, whose process is still in an earlier round.
+
+        Nodes with equal signatures may be merged. Properties of a single process are omitted, because they were already
+        evaluated on the node in its own round.
+        """
+        pid, state = self._steps.nodes.values[node]
+        views = [evaluator.view_of(node) for evaluator in self._evaluators if evaluator.property.over != "process"]
+        return pid, self._naming.key_after(None, node), self._steps.clock.remembered(state), *views
+
+    def _explore_round(self) -> list[int]:
+        """Expand the abstract states of the current round until none grows, and return their ghosts."""
+        current = self._rounds[-1]
+        while current.grown:
+            if self.depth == self.limits.max_depth:
+                for name in current.grown:  # these states are within the limit, although their successors are not
+                    self._evaluate(name, current.states[name])
+                raise LimitError(Limit.at(LimitKind.DEPTH, self.depth))
+            for name in list(current.grown):
+                del current.grown[name]
+                self._tick()
+                self._expand(current, name)
+                if self.limits.max_states and self.states > self.limits.max_states:
+                    raise LimitError(Limit.at(LimitKind.STATES, self.limits.max_states))
+                if self._max_events and (self.transitions > self._max_events or self.depth > MAX_TRIAL_DEPTH):
+                    raise OverflowError(TOO_LARGE)
+            if current.grown:
+                self.depth += 1
+            else:
+                self._deliver_stale(current)
+        self._waypoint = None
+        ghosts = sorted({name.ghost for name in current.states})
+        current.round.verify_ghosts(ghosts)
+        return ghosts
+
+    def _expand(self, current: RoundStates, name: StateName) -> None:
+        self._waypoint = waypoint = self._waypoint_of(name)
+        wins = []
+        for target, state in current.expand(name):
+            self.transitions += 1
+            if current.merge(target, state):
+                self._graph.predecessors[self._waypoint_of(target)].add(waypoint)
+                if target.has_winner and not name.has_winner:
+                    wins.append((target, state))
+        self._evaluate(name, current.states[name])
+        # A state with a winner is expensive to expand, so evaluating it now finds violations much sooner.
+        for target, state in wins:
+            self._evaluate(target, state)
+
+    def _evaluate(self, name: StateName, state: AbstractState) -> None:
+        """Evaluate the state properties on an abstract state: record witnesses, and raise AlarmError at a violation."""
+        self._waypoint = waypoint = self._waypoint_of(name)
+        for evaluator in [evaluator for evaluator in self._evaluators if evaluator.finds(state.nodes, name.ghost)]:
+            if evaluator.property.kind is PropertyKind.ALWAYS:
+                raise AlarmError(may_be_violated(evaluator.property.name))
+            self._abstract_monitor.witness_depth[evaluator.property.name] = self.depth
+            self._evaluators.remove(evaluator)
+        self._locate_witnesses(waypoint)
+
+    def _deliver_stale(self, current: RoundStates) -> None:
+        """Deliver the messages of earlier rounds. If any has a new effect, queue all abstract states for expansion."""
+        deliver = cache(current.round.deliver_stale)
+        has_new_effect = False
+        for name, state in current.states.items():
+            if state.stale:
+                self._tick()
+                self._waypoint = self._waypoint_of(name)
+                for nodes in state.nodes:
+                    has_new_effect |= deliver(nodes, state.stale)
+                self._locate_witnesses(self._waypoint)
+        if has_new_effect:
+            current.drop_caches()
+            current.grown = dict.fromkeys(current.states)
+
+    def _locate_witnesses(self, waypoint: Waypoint) -> None:
+        """Record `waypoint` as the location of each new witness, so that the confirming walks know where to go."""
+        if len(self._witness_waypoints) < len(self._abstract_monitor.witness_depth):
+            self._witness_waypoints = (
+                dict.fromkeys(self._abstract_monitor.witness_depth, waypoint) | self._witness_waypoints
+            )
+
+    def _waypoint_of(self, name: StateName) -> Waypoint:
+        name, _ = self._naming.without_case(name.ghost, name.keys)
+        return Waypoint(self._rounds[-1].round.number, name)
+
+    def _confirm_violation(self) -> None:
+        """Look for a real behaviour that violates a property, by searching towards the state that raised the alarm."""
+        if self._waypoint is None:
+            return
+        invariants = [checked for checked in self.monitor.properties if checked.kind is PropertyKind.ALWAYS]
+        distances = self._graph.distances_to(self._waypoint)
+        for system in self._confirming_systems:
+            guided = GuidedSearch(system, invariants, self._steps, self._naming)
+            self.counterexample = guided.find_violation(distances, self._max_walked_events)
+            if self.counterexample:
+                return
+
+    def _confirm_witnesses(self) -> None:
+        """Find a real behaviour for each `sometimes` property that an abstract state satisfies, or else give up.
+
+        The other `sometimes` properties are certainly unreachable, because the abstract states cover all real states.
+        Each behaviour is executed again, so that no verdict rests on the walks.
+        """
+        confirmed = self.monitor.witness_depth
+        names = [name for name in self._abstract_monitor.witness_depth if name not in confirmed]
+        wanted = {checked.name: checked for checked in self.monitor.properties if checked.name in names}
+        guided = GuidedSearch(self._system, list(wanted.values()), self._steps, self._naming)
+        replaying = Semantics(self._system)
+        for name in names:
+            waypoint = self._witness_waypoints.get(name)
+            distances = self._graph.distances_to(waypoint) if waypoint else {}
+            guided.search(distances, self._max_walked_events, partial(guided.witnesses.__contains__, name))
+            depth = witness_depth(replaying, wanted[name], guided.witnesses.get(name, ()))
+            if depth is None:
+                self.inconclusive_reason = may_be_unreachable(name)
+                return
+            confirmed[name] = depth
+
+    @property
+    def _max_walked_events(self) -> int:
+        return min(MAX_WALKED_EVENTS, MIN_WALKED_EVENTS + WALKED_EVENTS_PER_STEP * self.local_transitions)
+
+    def _tick(self) -> None:
+        """Count a piece of work, and check the limits now and then. Raises LimitError."""
+        if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
+            # A single abstract state can grow without end, so its nodes count too.
+            states = max(self.states, len(self._steps.inputs))
+            waiting = sum(len(current.grown) for current in self._rounds[-1:])
+            self.budget.require_within_limits(states, self.transitions, self.depth, waiting)
+        self._ticks += 1
+
+    def configurations(self) -> Iterator[tuple[tuple[Value, ...], Value]]:
+        """Yield every combination of process states that the search considers possible, with its ghost state."""
+        for node_sets, ghost in self.abstract_states():
+            yield from ((vector, ghost) for vector in product(*node_sets))
+
+    def abstract_states(self) -> Iterator[tuple[list[list[Value]], Value]]:
+        """Yield each abstract state as the possible states of each process, and the ghost."""
+        values = self._steps.nodes.values
+        for current in self._rounds:
+            nodes_like = current.round.nodes_like
+            for name, state in current.states.items():
+                node_sets = [[values[like][1] for node in nodes for like in nodes_like(node)] for nodes in state.nodes]
+                yield node_sets, self._steps.ghosts.values[name.ghost]
+
+    # The rest of `Engine`
+
+    @property
+    def states(self) -> int:
+        return sum(len(current.states) for current in self._rounds)
+
+    @property
+    def local_states(self) -> int:
+        nodes = self._steps.nodes
+        return len({nodes.values[node][1] for explored in self._steps.inputs for node in nodes.orbit(explored)})
+
+    @property
+    def local_transitions(self) -> int:
+        return sum(map(len, self._steps.results.values()))
+
+    @property
+    def uses_symmetry(self) -> bool:
+        return self.symmetry.is_used
+
+    @property
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self._abstract_monitor.evaluated_steps
+
+    def fingerprints(self) -> bytes:
+        return b""
+
+    def answers(self) -> Answers:
+        return self._steps.answers([update for current in self._rounds for update in current.round.ghost_updates])
+
+    def verify_symmetry(self) -> None:
+        """Do nothing, because this engine verifies the symmetry during `run`.
+
+        It has to, because the renamed steps that it tries may violate a property or show that one is reachable.
+        """

@@ -1,0 +1,556 @@
+"""The inner loops of the BFS: `expand_states` computes successors, `absorb_states` stores the new ones.
+
+A *network* is a row with the inbox of each process (see `inbox_kernels`). A *state* is a vector and a network,
+packed into one int64. Each part is stored once, however many states have it:
+
+    state (7 << 32) | 2  ->  vector 7: nodes [4, 9, 5], ghost 0     in the tables that all shards share
+                             network 2:     inboxes [0, 3, 0]            in the state's own shard
+
+The visited states are divided into *shards*, by the hash of their network. The search alternates between two phases,
+and neither needs a lock. To expand, each thread reads the tables, and writes to its own buffer of successors. To
+absorb, each thread reads all buffers, and writes to its own shard.
+
+With symmetry, a state is stored as its least permutation: the least vector, and with it the least network.
+
+The tables are much larger than the processor's cache, and each state needs other parts of them. So both phases work on
+blocks of states. One loop prefetches (`read_ahead`) the entries of a whole block, and the next loop reads them. The
+processor then waits for memory once per block instead of once per state. Prefetching never changes a result.
+
+Functions that "return False after a miss" follow the protocol of `tables.miss_kernels`.
+"""
+
+from typing import NamedTuple
+
+import numpy as np
+
+from raftproof.checking.engine.bfs.inbox_kernels import (
+    ADD,
+    CHOICE_COLUMNS,
+    CHOICE_INBOX,
+    CHOICE_STEP,
+    LENGTH_BITS,
+    LENGTH_MASK,
+    LOST,
+    PERMUTE,
+    ChoiceArrays,
+    InboxArrays,
+    operation_key,
+)
+from raftproof.checking.engine.jit.kernel import inline, kernel, read_ahead
+from raftproof.checking.engine.tables.kernels import (
+    FIRST_SEND,
+    FORBIDDEN_MOVE,
+    OVERFLOWED,
+    PERMUTATION_BITS,
+    PERMUTATION_MASK,
+    SEND_COUNT,
+    SUCCESSOR_COUNT,
+    UNKNOWN,
+    LocalArrays,
+    VectorArrays,
+    permute_vector,
+)
+from raftproof.checking.engine.tables.miss_kernels import (
+    MISS_CHOICES,
+    MISS_INBOX,
+    MISS_MOVE,
+    CacheMisses,
+    defer,
+    record_miss,
+)
+from raftproof.checking.engine.tables.row_kernels import (
+    EMPTY,
+    LOW_32,
+    compare_rows,
+    copy_row,
+    find_row,
+    hash_key,
+    hash_row,
+    home_slot,
+    intern_row,
+    map_get,
+    prefetch_entry,
+)
+
+BLOCK = 32
+"""The number of states whose table entries are prefetched together."""
+
+SHARD_LOAD_PERCENT = 70
+"""The hash tables of a shard grow when more than this percentage of their slots is occupied."""
+
+# Positions in `ShardArrays.counts`.
+STATE_COUNT = 0
+NETWORK_COUNT = 1
+UNREDUCED_COUNT = 2  # the number of states without symmetry reduction: each distinct permutation counts
+
+# Columns of `ShardArrays.block`.
+BLOCK_STATE = 0
+BLOCK_HOME = 1
+
+
+class ShardArrays(NamedTuple):
+    """The visited states of one shard. `shards.Shard` owns these arrays."""
+
+    states: np.ndarray
+    """int64[number] -> state, level by level. The last level is also the queue of the search."""
+    state_slots: np.ndarray
+    """int64[]: a hash set of the same states, EMPTY where free. It stores them directly, so a probe is one read."""
+    networks: np.ndarray
+    """int32[network, pid] -> inbox. The number of a network is valid only in this shard."""
+    network_slots: np.ndarray
+    """The hash slots that form a row set together with `networks` (see `tables.row_kernels`)."""
+    counts: np.ndarray
+    """int64[STATE_COUNT, NETWORK_COUNT or UNREDUCED_COUNT]."""
+    block: np.ndarray
+    """int64[BLOCK, BLOCK_STATE or BLOCK_HOME]: scratch for the states that are being absorbed, and their home slots."""
+
+
+class BfsTables(NamedTuple):
+    """The tables that all shards share. `expand_states` only reads them."""
+
+    local: LocalArrays
+    inboxes: InboxArrays
+    choices: ChoiceArrays
+    vectors: VectorArrays
+
+
+class BfsScratch(NamedTuple):
+    """The temporary arrays of one thread in `expand_states`.
+
+    Each of the first five describes a network, as an int32 array that holds the number of each process's inbox.
+    """
+
+    before: np.ndarray
+    """The network of the state that is being expanded."""
+    after: np.ndarray
+    """The network after the current choice."""
+    aligned: np.ndarray
+    """`after`, under the permutation that made the vector least."""
+    candidate: np.ndarray
+    """`aligned`, under a permutation that leaves the vector unchanged."""
+    least: np.ndarray
+    """The least candidate so far."""
+    vector: np.ndarray
+    """A row like those of `VectorArrays.rows`."""
+    spans: np.ndarray
+    """int64[position in the block, pid] -> the span of the process's choices, EMPTY after a miss."""
+
+
+# A row of `BfsSuccessors.rows` starts with the inbox of each process. These columns follow, at `processes + column`.
+ROW_VECTOR = 0
+ROW_NETWORK = 1  # the number of the network if the step left it unchanged, which saves a lookup; otherwise UNKNOWN
+ROW_STABILISER = 2  # how many permutations leave the state unchanged
+ROW_EXTRA_COLUMNS = 3
+
+
+class BfsSuccessors(NamedTuple):
+    """The buffer to which one thread writes the successors of a chunk of states, one for each transition."""
+
+    rows: np.ndarray
+    """int32[successor, column]; see the columns above."""
+    hashes: np.ndarray
+    """uint64[successor] -> the hash of its network, whose lowest bits are its shard. If ROW_NETWORK is known, only the
+    shard is stored."""
+    sources: np.ndarray
+    """int32[successor] -> the position of its predecessor in the chunk."""
+    by_shard: np.ndarray
+    """int32[]: all successors, sorted by shard."""
+    shard_starts: np.ndarray
+    """int64[shard] -> where its successors start in `by_shard`. One more item marks the end."""
+    counts: np.ndarray
+    """int64[SUCCESSOR_COUNT or OVERFLOWED]."""
+    misses: CacheMisses
+    """The deferred items are state numbers. The buffer contains no successor of a deferred state."""
+    scratch: BfsScratch
+
+
+class Source(NamedTuple):
+    """The state that is being expanded."""
+
+    position: int
+    """Its position in the chunk."""
+    shard: int
+    vector: int
+    network: int
+
+
+# Expanding
+
+
+@kernel
+def expand_states(states, networks, shard, chunk, tables, output):
+    """Write the successors of a chunk to `output`. `chunk` contains positions in the shard's array `states`."""
+    scratch = output.scratch
+    processes = networks.shape[1]
+    output.counts[:] = 0
+    output.misses.counts[:] = 0
+    for start in range(0, chunk.size, BLOCK):
+        stop = min(start + BLOCK, chunk.size)
+        find_spans(states, networks, chunk, start, stop, tables, output)
+        for position in range(start, stop):
+            state = states[chunk[position]]
+            source = Source(position, shard, state >> 32, state & LOW_32)
+            copy_row(networks[source.network], scratch.before)
+            count_before = output.counts[SUCCESSOR_COUNT]
+            # Go on after a miss, so that one pass finds as many missing entries as possible.
+            known = True
+            for pid in range(processes):
+                known &= take_choices(scratch.spans[position - start, pid], pid, processes, tables, output, source)
+            if not known:
+                # The state will be expanded again, and no transition may count twice.
+                output.counts[SUCCESSOR_COUNT] = count_before
+                defer(output.misses, chunk[position])
+            if output.counts[OVERFLOWED]:
+                return
+    sort_by_shard(output)
+
+
+@inline
+def find_spans(states, networks, chunk, start, stop, tables, output):
+    """Look up the choices of each process in the states `chunk[start:stop]`, and write them to `scratch.spans`.
+
+    Each loop prefetches the entries that the next loop reads. The last loop prefetches those that `take_step` reads.
+    """
+    choices = tables.choices
+    spans = output.scratch.spans
+    processes = networks.shape[1]
+    for position in range(start, stop):
+        read_ahead(networks, (states[chunk[position]] & LOW_32) * processes)
+    for position in range(start, stop):
+        for pid in range(processes):
+            key = span_key(states[chunk[position]], pid, networks, tables)
+            prefetch_entry(choices.span_keys, choices.span_values, key)
+    for position in range(start, stop):
+        for pid in range(processes):
+            key = span_key(states[chunk[position]], pid, networks, tables)
+            span = map_get(choices.span_keys, choices.span_values, key)
+            if span == EMPTY:
+                record_miss(output.misses, MISS_CHOICES, key)
+            spans[position - start, pid] = span
+            read_ahead(choices.items, (span >> LENGTH_BITS) * CHOICE_COLUMNS)
+    for position in range(start, stop):
+        for pid in range(processes):
+            if spans[position - start, pid] != EMPTY:
+                prefetch_steps(spans[position - start, pid], states[chunk[position]], networks, tables)
+
+
+@inline
+def span_key(state, pid, networks, tables):
+    node = np.int64(tables.vectors.rows[state >> 32, pid])
+    inbox = networks[state & LOW_32, pid]
+    return (node << 32) | inbox
+
+
+@inline
+def prefetch_steps(span, state, networks, tables):
+    """Prefetch the table entries that `take_step` will read for the list of choices at `span`.
+
+    For each step, these entries are its move and the operations that add its messages to their receivers' inboxes.
+    """
+    local = tables.local
+    vector = state >> 32
+    network = state & LOW_32
+    first = span >> LENGTH_BITS
+    for choice in range(first, first + (span & LENGTH_MASK)):
+        step = tables.choices.items[choice, CHOICE_STEP]
+        if step != LOST:
+            prefetch_entry(tables.vectors.move_keys, tables.vectors.move_values, (vector << 32) | step)
+            first_send = local.steps[step, FIRST_SEND]
+            for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
+                message = local.sends[send]
+                key = operation_key(networks[network, local.receivers[message]], ADD, message)
+                prefetch_entry(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
+
+
+@inline
+def take_choices(span, pid, processes, tables, output, source):
+    """Write the successor of each choice of one process; return False after a miss."""
+    if span == EMPTY:
+        return False
+    scratch = output.scratch
+    known = True
+    first = span >> LENGTH_BITS
+    for choice in range(first, first + (span & LENGTH_MASK)):
+        copy_row(scratch.before, scratch.after)
+        scratch.after[pid] = tables.choices.items[choice, CHOICE_INBOX]
+        step = tables.choices.items[choice, CHOICE_STEP]
+        if step == LOST:
+            known &= write_successor(source.vector, 0, processes, tables, output, source)
+        else:
+            known &= take_step(step, processes, tables, output, source)
+    return known
+
+
+@inline
+def take_step(step, processes, tables, output, source):
+    """Add the messages of a step to `scratch.after`, and write the successor; return False after a miss."""
+    local = tables.local
+    after = output.scratch.after
+    key = (source.vector << 32) | step
+    move = map_get(tables.vectors.move_keys, tables.vectors.move_values, key)
+    if move == EMPTY:
+        return record_miss(output.misses, MISS_MOVE, key)
+    if move == FORBIDDEN_MOVE:
+        return True
+    first_send = local.steps[step, FIRST_SEND]
+    for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
+        message = local.sends[send]
+        receiver = local.receivers[message]
+        key = operation_key(after[receiver], ADD, message)
+        inbox = map_get(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
+        if inbox < 0:
+            return record_miss(output.misses, MISS_INBOX, key)
+        after[receiver] = inbox
+    return write_successor(move >> PERMUTATION_BITS, move & PERMUTATION_MASK, processes, tables, output, source)
+
+
+@inline
+def write_successor(vector, permutation, processes, tables, output, source):
+    """Write the least permutation of a successor to the output. Return False after a cache miss.
+
+    `vector` is already the least vector, and `permutation` is the permutation that produced it. This function applies
+    the same permutation to the successor's network, which is in `scratch.after`.
+    """
+    scratch = output.scratch
+    is_same_network = permutation == 0 and compare_rows(scratch.after, scratch.before, processes) == 0
+    if is_same_network and vector == source.vector:
+        return True  # a step that changes nothing is not a transition
+    number = output.counts[SUCCESSOR_COUNT]
+    if number == output.rows.shape[0]:
+        output.counts[OVERFLOWED] = 1
+        return True
+    row = output.rows[number]
+    if permutation == 0 and tables.vectors.stabiliser_sizes[vector] == 1:
+        copy_row(scratch.after, row)
+        row[processes + ROW_STABILISER] = 1
+    else:
+        is_same_network = False
+        stabiliser_size = find_least_network(vector, permutation, processes, tables, output)
+        if stabiliser_size == UNKNOWN:
+            return False
+        copy_row(scratch.least, row)
+        row[processes + ROW_STABILISER] = stabiliser_size
+    row[processes + ROW_VECTOR] = vector
+    if is_same_network:
+        row[processes + ROW_NETWORK] = source.network
+        output.hashes[number] = source.shard
+    else:
+        row[processes + ROW_NETWORK] = UNKNOWN
+        output.hashes[number] = hash_row(row, processes)
+    output.sources[number] = source.position
+    output.counts[SUCCESSOR_COUNT] = number + 1
+    return True
+
+
+@inline
+def find_least_network(vector, permutation, processes, tables, output):
+    """Find the least network among the permutations that produce the least vector, and write it to `scratch.least`.
+
+    `permutation` produces the least vector. So does `permutation` combined with any permutation that leaves `vector`
+    unchanged, so all these combinations are tried. Return how many of them produce the least network, or UNKNOWN after
+    a cache miss. This count is the size of the state's stabiliser (the permutations that leave the state unchanged).
+    """
+    scratch = output.scratch
+    rows = tables.vectors.rows
+    if not permute_inboxes(permutation, processes, tables, output, scratch.after, scratch.aligned):
+        return UNKNOWN
+    copy_row(scratch.aligned, scratch.least)
+    ties = 1
+    if tables.vectors.stabiliser_sizes[vector] == 1:
+        return ties
+    for other in range(1, tables.local.permutations.shape[0]):
+        permute_vector(other, tables.local, rows[vector], scratch.vector)
+        if compare_rows(scratch.vector, rows[vector], processes + 1) != 0:
+            continue
+        if not permute_inboxes(other, processes, tables, output, scratch.aligned, scratch.candidate):
+            return UNKNOWN
+        order = compare_rows(scratch.candidate, scratch.least, processes)
+        if order < 0:
+            ties = 1
+            copy_row(scratch.candidate, scratch.least)
+        elif order == 0:
+            ties += 1
+    return ties
+
+
+@inline
+def permute_inboxes(permutation, processes, tables, output, network, permuted):
+    """Write a permutation of a network to `permuted`; return False after a miss."""
+    for pid in range(processes):
+        key = operation_key(network[pid], PERMUTE, permutation)
+        inbox = map_get(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
+        if inbox < 0:
+            return record_miss(output.misses, MISS_INBOX, key)
+        permuted[tables.local.permutations[permutation, pid]] = inbox
+    return True
+
+
+@inline
+def sort_by_shard(output):
+    """Fill `by_shard` and `shard_starts` by a stable counting sort. The number of shards must be a power of two."""
+    count = output.counts[SUCCESSOR_COUNT]
+    starts = output.shard_starts
+    shards = starts.size - 1
+    shard_mask = np.uint64(shards - 1)
+    starts[:] = 0
+    for number in range(count):
+        starts[np.int64(output.hashes[number] & shard_mask)] += 1
+    for shard in range(1, shards + 1):
+        starts[shard] += starts[shard - 1]
+    # Each item of `starts` is now the end of its shard. Filling the shard backwards moves it to the start.
+    for number in range(count - 1, -1, -1):
+        owner = np.int64(output.hashes[number] & shard_mask)
+        starts[owner] -= 1
+        output.by_shard[starts[owner]] = number
+
+
+@kernel
+def write_initial(vector, network, stabiliser_size, output):
+    """Write an initial state to `output` as the only successor, so that `absorb_states` can store it.
+
+    The state must already be the least of its permutations.
+    """
+    row = output.rows[0]
+    processes = network.size
+    copy_row(network, row)
+    row[processes + ROW_VECTOR] = vector
+    row[processes + ROW_NETWORK] = UNKNOWN
+    row[processes + ROW_STABILISER] = stabiliser_size
+    output.hashes[0] = hash_row(row, processes)
+    output.counts[SUCCESSOR_COUNT] = 1
+    sort_by_shard(output)
+
+
+# Absorbing
+
+
+@kernel
+def absorb_states(shard, shard_number, output, done, permutation_count):
+    """Go through the successors that belong to a shard, and store those that are new.
+
+    The first `done` of the shard's successors are skipped, because an earlier call has processed them. Return the new
+    value of `done`. The function stops early if the shard has no room for another block of states.
+    """
+    processes = shard.networks.shape[1]
+    counts = shard.counts
+    max_states = min(shard.states.size, shard.state_slots.size * SHARD_LOAD_PERCENT // 100)
+    max_networks = min(shard.networks.shape[0], shard.network_slots.size * SHARD_LOAD_PERCENT // 100)
+    first = output.shard_starts[shard_number]
+    end = output.shard_starts[shard_number + 1]
+    for start in range(first + done, end, BLOCK):
+        if counts[STATE_COUNT] + BLOCK > max_states or counts[NETWORK_COUNT] + BLOCK > max_networks:
+            return start - first
+        stop = min(start + BLOCK, end)
+        prefetch_networks(shard, output, start, stop)
+        # Number each network, pack it with its vector into a state, and prefetch that state's slot.
+        for position in range(start, stop):
+            number = output.by_shard[position]
+            row = output.rows[number]
+            network = np.int64(row[processes + ROW_NETWORK])
+            if network == UNKNOWN:
+                row_hash = output.hashes[number]
+                network = intern_row(shard.networks, shard.network_slots, counts[NETWORK_COUNT], row, row_hash)
+                counts[NETWORK_COUNT] = max(counts[NETWORK_COUNT], network + 1)
+            state = (np.int64(row[processes + ROW_VECTOR]) << 32) | network
+            home = home_slot(hash_key(state), shard.state_slots.size)
+            shard.block[position - start, BLOCK_STATE] = state
+            shard.block[position - start, BLOCK_HOME] = home
+            read_ahead(shard.state_slots, home)
+        # Store the new states.
+        for position in range(start, stop):
+            state = shard.block[position - start, BLOCK_STATE]
+            slot = probe_state(shard.state_slots, state, shard.block[position - start, BLOCK_HOME])
+            if shard.state_slots[slot] == EMPTY:
+                shard.state_slots[slot] = state
+                shard.states[counts[STATE_COUNT]] = state
+                counts[STATE_COUNT] += 1
+                stabiliser_size = output.rows[output.by_shard[position], processes + ROW_STABILISER]
+                counts[UNREDUCED_COUNT] += permutation_count // stabiliser_size
+    return end - first
+
+
+@inline
+def prefetch_networks(shard, output, start, stop):
+    """Prefetch the memory that `absorb_states` reads to look up the networks of the successors `by_shard[start:stop]`.
+
+    For each successor, that is its row, the home slot of its network, and the stored network to which that slot points.
+    """
+    for position in range(start, stop):
+        number = output.by_shard[position]
+        read_ahead(output.rows, number * output.rows.shape[1])
+        read_ahead(shard.network_slots, home_slot(output.hashes[number], shard.network_slots.size))
+    for position in range(start, stop):
+        slot = home_slot(output.hashes[output.by_shard[position]], shard.network_slots.size)
+        read_ahead(shard.networks, shard.network_slots[slot] * shard.networks.shape[1])
+
+
+@inline
+def probe_state(slots, state, home):
+    """Return the slot of a state, or the free slot where it belongs, given its home slot."""
+    slot = home
+    while slots[slot] != EMPTY and slots[slot] != state:
+        slot += 1
+        if slot == slots.size:
+            slot = 0
+    return slot
+
+
+@inline
+def slot_of_state(slots, state):
+    return probe_state(slots, state, home_slot(hash_key(state), slots.size))
+
+
+@kernel
+def rehash_states(old_slots, slots):
+    """Copy all states of a hash set into an empty, larger one."""
+    for old_slot in range(old_slots.size):
+        state = old_slots[old_slot]
+        if state != EMPTY:
+            slots[slot_of_state(slots, state)] = state
+
+
+# Searching backwards (see `recovery`)
+
+
+@kernel
+def number_slots(states, count, slots, numbers):
+    """Write the number of the state in each slot to `numbers[slot]`."""
+    for number in range(count):
+        numbers[slot_of_state(slots, states[number])] = number
+
+
+@kernel
+def find_states(shard, numbers, rows, found):
+    """Write the state number of each row of successors to `found`, or UNKNOWN. `numbers` is from `number_slots`."""
+    processes = shard.networks.shape[1]
+    for position in range(rows.shape[0]):
+        row = rows[position]
+        network = find_row(shard.networks, shard.network_slots, row, hash_row(row, processes))
+        found[position] = UNKNOWN
+        if network >= 0:
+            state = (np.int64(row[processes + ROW_VECTOR]) << 32) | network
+            slot = slot_of_state(shard.state_slots, state)
+            if shard.state_slots[slot] != EMPTY:
+                found[position] = numbers[slot]
+
+
+@kernel
+def mark_backwards(starts, sources, marked, stack):
+    """Mark every state from which a marked one is reachable.
+
+    `sources[starts[s] : starts[s + 1]]` are the predecessors of s. `stack` has room for all states.
+    """
+    height = 0
+    for state in range(marked.size):
+        if marked[state]:
+            stack[height] = state
+            height += 1
+    while height > 0:
+        height -= 1
+        state = stack[height]
+        for position in range(starts[state], starts[state + 1]):
+            predecessor = sources[position]
+            if not marked[predecessor]:
+                marked[predecessor] = True
+                stack[height] = predecessor
+                height += 1

@@ -1,0 +1,434 @@
+"""The BFS: visits every state, breadth first, in compiled code, on all cores.
+
+A state is a pair of numbers: its vector and its network. Each of these is stored once (tree compression, as in
+SPIN's COLLAPSE and in LTSmin). `kernels` explains the details, and `batches` how threads share the work.
+
+There is no separate queue. Each shard lists its states in the order of their discovery, so a level is a range in each
+list. `levels[d][shard]` is where the states of depth d start. With two shards:
+
+    levels = [[0, 0], [1, 0], [3, 2]]     depth 0: state 0 of shard 0
+                                          depth 1: states 1 and 2 of shard 0, states 0 and 1 of shard 1
+                                          depth 2: all later states; they are being found
+
+States have no pointers to their parents either, which saves memory in every search. The path to a violation is found
+afterwards, by expanding the earlier levels again.
+"""
+
+import logging
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import closing
+from copy import copy
+from dataclasses import replace
+from typing import NamedTuple
+
+import numpy as np
+
+from raftproof.checking.engine.audit.determinism import Answers
+from raftproof.checking.engine.audit.growth import GrowthDetector
+from raftproof.checking.engine.audit.orbits import verify_symmetric
+from raftproof.checking.engine.bfs import kernels
+from raftproof.checking.engine.bfs.batches import CHUNKS, Chunk, Threads, count_stuck
+from raftproof.checking.engine.bfs.inboxes import Choices, Inboxes
+from raftproof.checking.engine.bfs.kernels import (
+    BLOCK,
+    ROW_EXTRA_COLUMNS,
+    ROW_STABILISER,
+    ROW_VECTOR,
+    BfsScratch,
+    BfsSuccessors,
+    BfsTables,
+)
+from raftproof.checking.engine.bfs.shards import Shard
+from raftproof.checking.engine.counterexamples import counterexample
+from raftproof.checking.engine.jit.cache import claim_first_use
+from raftproof.checking.engine.jit.kernel import interpreting
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.result import Counterexample, Event, GlobalState
+from raftproof.checking.engine.semantics import Semantics, may_lose
+from raftproof.checking.engine.shrinking import shrink_behaviour
+from raftproof.checking.engine.symmetry import Symmetry
+from raftproof.checking.engine.tables.evaluator import VectorEvaluator
+from raftproof.checking.engine.tables.kernels import OVERFLOWED, SUCCESSOR_COUNT
+from raftproof.checking.engine.tables.miss_kernels import DEFERRED_COUNT
+from raftproof.checking.engine.tables.misses import deferred_items, new_misses
+from raftproof.checking.engine.tables.transitions import BrokenStepError, Tables
+from raftproof.checking.engine.tables.vectors import Vectors
+from raftproof.common.budget import Budget, Limit, LimitKind
+from raftproof.model import Property, System, Value
+
+ANNOUNCEMENT = "compiling bfs mode; this happens only once on each machine"
+
+SHARDS = 8
+"""The number of shards. It must be a power of two, because the lowest bits of a hash select a state's shard."""
+
+STATES_PER_CHUNK = 4096
+
+
+class StateId(NamedTuple):
+    """A visited state."""
+
+    shard: int
+    number: int
+    """The state's position in the shard. The position changes once, when the state's level is sorted."""
+
+
+class BfsSearch:
+    """The `Engine` of the mode "bfs", without `recoverable` properties; `recovery` adds these."""
+
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
+        self.semantics = Semantics(system)
+        self.monitor = Monitor(properties)
+        self.symmetry = Symmetry(system, options.symmetry, self.monitor.steps_tell_names_apart)
+        self.limits = options.limits
+        self.budget = Budget(options.limits, options.progress)
+        self.growth = GrowthDetector(self.semantics, options.limits)
+        self.tables = Tables(self.semantics, self.symmetry, self.monitor)
+        self.vectors = Vectors(self.tables)
+        self.stuck = 0
+        self.limit: Limit | None = None
+        self.visited_all = False
+        self.counterexample: Counterexample | None = None
+        self.inconclusive_reason: str | None = None
+        self._processes = len(system.processes)
+        self._evaluator = VectorEvaluator(self.tables, self.monitor)
+        self._threads = Threads(options.workers)
+        self._evaluated = 0  # the properties have seen the vectors below this number
+        with interpreting():  # compile nothing until `run` has announced the compilation
+            self._inboxes = Inboxes(system.network, self.tables)
+            self._choices = Choices(may_lose(system), self.tables, self._inboxes)
+            self._outputs = [self._new_output(STATES_PER_CHUNK * 16) for _ in range(CHUNKS)]  # all batches reuse them
+            self._forget_states()
+
+    def run(self) -> None:
+        """Explore until everything is visited, a property is violated, or a limit is reached.
+
+        After KeyboardInterrupt, LimitError or MemoryError, the results so far can still be read.
+        """
+        if claim_first_use() and not self.budget.note(ANNOUNCEMENT):
+            logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
+        with closing(self._threads):
+            self._search()
+
+    def _forget_states(self) -> None:
+        self.shards = [Shard(self._processes, self.budget.afford) for _ in range(SHARDS)]
+        self.levels = [[0] * SHARDS]
+        self.transitions = 0
+        self.depth = 0
+
+    # Results; `Engine` documents them
+
+    @property
+    def local_vectors(self) -> int:
+        return int(self.vectors.orbit_sizes.sum())
+
+    @property
+    def uses_symmetry(self) -> bool:
+        return self.symmetry.is_used
+
+    @property
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.tables.monitor.evaluated_steps
+
+    @property
+    def warning(self) -> str | None:
+        return self.growth.warning
+
+    def fingerprints(self) -> bytes:
+        return self.vectors.fingerprints()
+
+    def verify_symmetry(self) -> None:
+        verify_symmetric(self.semantics, self.symmetry, self.answers())
+
+    def answers(self) -> Answers:
+        return self.tables.calls()
+
+    @property
+    def states(self) -> int:
+        """Number of visited states; with symmetry, the permutations of a state count once."""
+        return sum(shard.states for shard in self.shards)
+
+    @property
+    def all_states(self) -> int:
+        return sum(shard.all_states for shard in self.shards)
+
+    @property
+    def local_transitions(self) -> int:
+        return self.tables.local_transitions if self.symmetry.is_used else self.semantics.local_transitions
+
+    @property
+    def local_states(self) -> int:
+        """Number of distinct process states; with symmetry, including permutations."""
+        stored_nodes = np.unique(self.vectors.rows[:, :-1])
+        nodes = np.unique(self.tables.permuted_nodes.array[stored_nodes])
+        return len({self.tables.nodes.values[node][1] for node in nodes})
+
+    @property
+    def _queued(self) -> int:
+        """Number of states in the level that is being found."""
+        return self.states - sum(self.levels[-1])
+
+    # Levels
+
+    def _search(self) -> None:
+        initial = self.semantics.initial()
+        self.symmetry.verify_initial(initial)  # so every permutation leaves the initial state unchanged
+        nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
+        vector = self.vectors.number([*nodes, self.tables.ghost(initial.ghost)])
+        network = self._inboxes.network_with(list(map(self.tables.message, self.semantics.initial_messages)))
+        kernels.write_initial(vector, network, len(self.symmetry.permutations), self._outputs[0])
+        self._absorb(self._outputs[:1])
+        self._evaluate_new_vectors()
+        if self.counterexample is None:
+            self._explore_levels()
+
+    def _explore_levels(self) -> None:
+        while self._queued:
+            depth = len(self.levels) - 1
+            if depth == self.limits.max_depth:
+                self.limit = Limit.at(LimitKind.DEPTH, self.limits.max_depth)
+                return
+            self.depth = depth
+            self.levels.append([shard.states for shard in self.shards])
+            self._sort_level()
+            self.growth.on_level(self.local_vectors, self.states, depth, self._path_to_fullest)
+            for batch in batches(self.levels[depth], self.levels[depth + 1]):
+                self._explore_batch(batch)
+                if self.counterexample is None:
+                    self._evaluate_new_vectors()
+                if self.counterexample is None:
+                    self.limit = self.budget.limit_reached(self.states, self.transitions, depth, self._queued)
+                if self.limit is not None or self.counterexample is not None:
+                    return
+        self.visited_all = True
+
+    def after_loss(self) -> "BfsSearch":
+        """Run and return a second search, which explores what can happen after a visited state loses all its messages.
+
+        The second search starts from every known vector, combined with an empty network. Both searches share their
+        tables.
+        """
+        search = copy(self)
+        search._forget_states()
+        search.visited_all = False
+        search.limits = replace(self.limits, max_depth=None)
+        search._absorb_all_vectors()
+        search._explore_levels()
+        return search
+
+    def _absorb_all_vectors(self) -> None:
+        """Add each vector with an empty network."""
+        output = self._outputs[0]
+        stabiliser_sizes = self.vectors.stabiliser_sizes
+        for first in range(0, len(stabiliser_sizes), len(output.rows)):
+            count = min(len(stabiliser_sizes) - first, len(output.rows))
+            # Write one state, and repeat it. All have the same network, so the same hash and shard.
+            kernels.write_initial(first, self._inboxes.network_with([]), len(self.symmetry.permutations), output)
+            output.rows[:count] = output.rows[0]
+            output.rows[:count, self._processes + ROW_VECTOR] = np.arange(first, first + count)
+            output.rows[:count, self._processes + ROW_STABILISER] = stabiliser_sizes[first : first + count]
+            output.hashes[:count] = output.hashes[0]
+            output.by_shard[:count] = np.arange(count)
+            output.shard_starts[:] *= count  # from 0, ..., 0, 1, ..., 1
+            output.counts[SUCCESSOR_COUNT] = count
+            self._absorb([output])
+
+    # One batch
+
+    def _explore_batch(self, batch: list[Chunk]) -> None:
+        """Expand, absorb and resolve, until every state of the batch is expanded or there is a counterexample."""
+        self.tables.depth = self.depth + 1
+        while batch and not self.counterexample:
+            outputs = self.expand(batch)
+            deferred = []
+            for chunk, output in zip(batch, outputs, strict=True):
+                self.transitions += int(output.counts[SUCCESSOR_COUNT])
+                self.stuck += count_stuck(chunk, output)
+                if output.misses.counts[DEFERRED_COUNT]:
+                    deferred.append(Chunk(chunk.shard, deferred_items(output.misses)))
+            self._absorb(outputs)
+            try:
+                self.tables.resolve(output.misses for output in outputs)
+            except BrokenStepError as error:
+                self._report_broken_step(error, deferred)
+            batch = deferred
+
+    def expand(self, batch: list[Chunk]) -> list[BfsSuccessors]:
+        """Return the successors of each chunk. The next call overwrites them."""
+        tables = BfsTables(
+            local=self.tables.arrays(),
+            inboxes=self._inboxes.arrays(),
+            choices=self._choices.arrays(),
+            vectors=self.vectors.arrays(),
+        )
+
+        def expand_chunk(number: int) -> None:
+            chunk = batch[number]
+            shard = self.shards[chunk.shard].arrays()
+            while True:
+                output = self._outputs[number]
+                kernels.expand_states(shard.states, shard.networks, chunk.shard, chunk.states, tables, output)
+                if not output.counts[OVERFLOWED]:
+                    return
+                # A kernel cannot grow its buffer. Expanding changes no table, so it can simply start again.
+                self._outputs[number] = self._new_output(2 * len(output.sources))
+
+        self._threads.map(expand_chunk, range(len(batch)), states=sum(len(chunk.states) for chunk in batch))
+        return self._outputs[: len(batch)]
+
+    def _sort_level(self) -> None:
+        """Sort the current level by vector, so that consecutive states read table entries that are already cached."""
+        starts = self.levels[self.depth]
+        self._threads.map(
+            lambda shard: self.shards[shard].sort(starts[shard]), range(SHARDS), self.states - sum(starts)
+        )
+
+    def _absorb(self, outputs: list[BfsSuccessors]) -> None:
+        def absorb_into(shard: int) -> None:
+            for output in outputs:
+                self.shards[shard].absorb(shard, output, len(self.symmetry.permutations))
+
+        self._threads.map(absorb_into, range(SHARDS), states=sum(output.counts[SUCCESSOR_COUNT] for output in outputs))
+
+    def _new_output(self, size: int) -> BfsSuccessors:
+        processes = self._processes
+        scratch = BfsScratch(
+            before=np.zeros(processes, np.int32),
+            after=np.zeros(processes, np.int32),
+            aligned=np.zeros(processes, np.int32),
+            candidate=np.zeros(processes, np.int32),
+            least=np.zeros(processes, np.int32),
+            vector=np.zeros(processes + 1, np.int32),
+            spans=np.zeros((BLOCK, processes), np.int64),
+        )
+        return BfsSuccessors(
+            rows=np.zeros((size, processes + ROW_EXTRA_COLUMNS), np.int32),
+            hashes=np.zeros(size, np.uint64),
+            sources=np.zeros(size, np.int32),
+            by_shard=np.zeros(size, np.int32),
+            shard_starts=np.zeros(SHARDS + 1, np.int64),
+            counts=np.zeros(2, np.int64),
+            misses=new_misses(max_misses=STATES_PER_CHUNK * 4, max_deferred=STATES_PER_CHUNK),
+            scratch=scratch,
+        )
+
+    # Violations
+
+    def _evaluate_new_vectors(self) -> None:
+        """Evaluate the properties on the vectors that are new since the last call; report a broken invariant."""
+        depth = len(self.levels) - 1
+        rows = self.vectors.rows[self._evaluated :]
+        broken = self._evaluator.evaluate(rows, depth)
+        if broken is None:
+            self._evaluated += len(rows)
+        else:
+            self._report_at(broken.name, self._state_with(self._evaluated + broken.row), depth)
+
+    def _state_with(self, vector: int) -> StateId:
+        for shard_number, shard in enumerate(self.shards):
+            states = np.flatnonzero(shard.vector_numbers() == vector)
+            if len(states):
+                return StateId(shard_number, int(states[0]))
+        raise RuntimeError("no state has a vector: this is a bug in the checker")
+
+    def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
+        """Find a deferred state in which the violating step is enabled, and report the path through that step."""
+        pid, _ = self.tables.nodes.values[error.node]
+        for shard, states in deferred:
+            vectors = self.shards[shard].vector_numbers()[states]
+            has_node = self.vectors.rows[vectors, pid] == error.node
+            for number in states[has_node]:
+                candidate = StateId(shard, int(number))
+                successors = self.semantics.successors(self.state(candidate))
+                if any(successor.event == Event(pid, error.input) for successor in successors):
+                    self._report_at(error.name, candidate, self.depth)
+                    return
+        raise RuntimeError(f"no state has the step that violates {error.name!r}: this is a bug in the checker")
+
+    def _report_at(self, name: str, target: StateId, depth: int) -> None:
+        """Report the path to a state as the counterexample. For a step property, the violating step is appended."""
+        events, last = self.path_to(target, depth)
+        longer = [[*events, successor.event] for successor in self.semantics.successors(last)]
+        self._report(name, [events, *longer])
+
+    def _report(self, name: str, candidates: Iterable[list[Event]]) -> None:
+        """Shrink the first candidate path that violates the property `name`, and record it as the counterexample.
+
+        The search knows its states only up to symmetry, so a path may violate the property only after its processes are
+        renamed. Each candidate is therefore tried under every permutation.
+        """
+        for events in candidates:
+            for permutation in self.symmetry.permutations:
+                permuted = [self.symmetry.event(event, permutation) for event in events]
+                shrunk = shrink_behaviour(self.semantics, self.monitor.properties, name, permuted)
+                if shrunk is not None:
+                    self.counterexample = counterexample(self.semantics, name, shrunk)
+                    return
+        raise RuntimeError(f"the behaviour found to violate {name!r} does not: this is a bug in the checker")
+
+    # Paths
+
+    def state(self, state: StateId) -> GlobalState:
+        *network, vector = self.shards[state.shard].row(state.number)
+        processes, ghost = self.tables.vector(self.vectors.rows[vector])
+        return GlobalState(processes, self._inboxes.contents(network), ghost)
+
+    def path_to(self, target: StateId, depth: int) -> tuple[list[Event], GlobalState]:
+        """Return the events of a shortest path to `target`, which lies at `depth`, and the state that they lead to.
+
+        With symmetry, that state may be a permutation of `target`.
+        """
+        backwards = [target]
+        for earlier in reversed(range(depth)):
+            backwards.append(self._predecessor(backwards[-1], earlier))
+        # Each stored state has its own permutation, so together they are not a behaviour. Execute the model from the
+        # start, and take a step to any permutation of the next stored state.
+        events = []
+        current = self.semantics.initial()
+        for stored in reversed(backwards[:-1]):
+            wanted = self.state(stored)
+            orbit = {self.symmetry.state(wanted, permutation) for permutation in self.symmetry.permutations}
+            successor = next(each for each in self.semantics.successors(current) if each.state in orbit)
+            assert successor.state is not None
+            events.append(successor.event)
+            current = successor.state
+        return events, current
+
+    def _predecessor(self, target: StateId, depth: int) -> StateId:
+        """Return a state at `depth` that leads to `target` in one step, by expanding that level again."""
+        row = np.array(self.shards[target.shard].row(target.number), np.int32)
+        for batch in batches(self.levels[depth], self.levels[depth + 1]):
+            for chunk, output in zip(batch, self.expand(batch), strict=True):
+                successors = output.rows[: output.counts[SUCCESSOR_COUNT], : len(row)]
+                matches = np.flatnonzero((successors == row).all(axis=1))
+                if len(matches):
+                    return StateId(chunk.shard, int(chunk.states[output.sources[matches[0]]]))
+        raise RuntimeError("a state has no predecessor: this is a bug in the checker")
+
+    def _path_to_fullest(self) -> list[Event]:
+        """Return the path to a state of the current level that has the most messages in flight."""
+        starts = self.levels[self.depth]
+        counts = [self.shards[shard].message_counts(starts[shard], self._inboxes.lengths) for shard in range(SHARDS)]
+        fullest = max(range(SHARDS), key=lambda shard: counts[shard].max(initial=-1))
+        events, _ = self.path_to(StateId(fullest, starts[fullest] + int(counts[fullest].argmax())), self.depth)
+        return events
+
+
+def batches(starts: list[int], stops: list[int]) -> Iterator[list[Chunk]]:
+    """Yield the states from `starts[shard]` to `stops[shard]` of all shards, in batches of chunks.
+
+    Each batch mixes chunks of all shards. Successors often stay in the shard of their source, so this gives every
+    thread something to absorb.
+    """
+    longest = max(stop - start for start, stop in zip(starts, stops, strict=True))
+    batch = []
+    for offset in range(0, longest, STATES_PER_CHUNK):
+        for shard in range(SHARDS):
+            first = starts[shard] + offset
+            if first < stops[shard]:
+                batch.append(Chunk(shard, np.arange(first, min(first + STATES_PER_CHUNK, stops[shard]))))
+            if len(batch) == CHUNKS:
+                yield batch
+                batch = []
+    if batch:
+        yield batch

@@ -1,0 +1,65 @@
+"""The directory in which machine code is cached. All installations belonging to one user share it.
+
+The directory is named after a hash of numba's version and the source of all kernels. numba alone would detect only a
+change of a kernel's own file, and so run it with an older version of a function that it inlines from another file.
+RAFTPROOF_CACHE sets another location for such directories.
+"""
+
+import hashlib
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+from importlib.metadata import version
+from pathlib import Path
+
+from raftproof.common.files import cache_home
+
+
+@cache
+def cache_directory() -> Path | None:
+    """Return the cache directory for compiled kernels, None if it is not writable."""
+    directory = cache_home() / f"kernels-{_source_digest()}"
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+    except OSError:
+        return None
+    return directory if os.access(directory, os.W_OK) else None
+
+
+def _source_digest() -> str:
+    jit = Path(__file__).parent
+    files = [jit / "compiler.py", jit / "kernel.py", *sorted(jit.parent.glob("*/*kernels.py"))]
+    sources = [file.read_bytes() for file in files]
+    return hashlib.sha256(b"\0".join([version("numba").encode(), *sources])).hexdigest()[:16]
+
+
+def claim_first_use() -> bool:
+    """Return whether this is the first search with this cache. Of several processes, only one gets True."""
+    directory = cache_directory()
+    if directory is None:
+        return True
+    try:
+        (directory / "bfs.used").touch(exist_ok=False)
+    except OSError:
+        return False
+    return True
+
+
+@contextmanager
+def locked(name: str) -> Iterator[None]:
+    """Wait until no other process holds the lock of this name, and hold it during the block.
+
+    The lock only saves duplicate work: numba replaces its files atomically. So a system without `flock` needs none.
+    """
+    directory = cache_directory()
+    try:
+        import fcntl
+    except ImportError:
+        directory = None
+    if directory is None:
+        yield
+        return
+    with (directory / f"{name}.lock").open("w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield

@@ -1,0 +1,163 @@
+"""The modes of `check`, and the order in which it tries them on any model.
+
+A check makes the following searches, as far as they apply, until one of them has a verdict or reaches a limit. Each
+search starts from the beginning. All but the last are plain Python, so most checks never wait for a compiler.
+
+| Search                            | Applies to a system with          | Gives up                               |
+|-----------------------------------|-----------------------------------|----------------------------------------|
+| variables mode                    | `shared_variables`                | never                                  |
+| abstraction mode, with the key    | `may_merge_states`, and a key     | at an alarm that no walk can confirm   |
+| reference mode                    | anything                          | after `MAX_REFERENCE_EVENTS` (*)       |
+| subsumption, as a shortcut        | the same as below, but no key     | if too large, or if merging gains much |
+| abstraction mode, only networks   | `may_merge_states`, two processes | at such an alarm, or if too large (**) |
+| subsumption, as the fallback      | an earlier abstraction search     | if too large, or an earlier search was |
+| bfs mode                          | a single initial state            | never                                  |
+
+(*) It also gives up at the limits on states and depth, because the later searches may finish within them.
+
+(**) After `MAX_MERGED_EVENTS`, or at a great depth. It merges only states that differ in nothing but their messages.
+
+Subsumption is the exact search of maximal networks. Like reference mode, it gives up at the limits on states and depth.
+
+The order depends neither on elapsed time nor on cached machine code, so a check has the same result on every machine.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Literal, NamedTuple, get_args
+
+from raftproof.checking.engine.protocol import Engine, SearchOptions
+from raftproof.checking.engine.reference import ReferenceSearch
+from raftproof.checking.engine.variables import VariablesSearch, is_plain_variables
+from raftproof.common.errors import UsageError
+from raftproof.model import Network, Property, System
+from raftproof.model.actions import has_several_starts
+
+Mode = Literal["abstraction", "bfs", "reference", "variables"]
+MODES: tuple[Mode, ...] = get_args(Mode)
+
+MAX_REFERENCE_EVENTS = 50_000
+"""Reference mode gives up after this many events, unless the user has chosen that mode.
+
+These events take about as long as loading the machine code of bfs mode. The limit does not count states, because on a
+duplicating network a single state may have thousands of deliveries.
+"""
+
+MAX_MERGED_EVENTS = 500_000
+"""The search that merges only networks gives up after this many transitions, unless the user has chosen its mode.
+
+Merging may gain nothing, and then bfs mode is much faster. Merging may even make a finite model infinite: a counter can
+run away in a merged network, whose messages never occur together in reality. The subsumption search has the
+same limit, which it extends while it subsumes most states.
+"""
+
+MAX_NETWORKS_PER_VECTOR = 3
+"""While the same process states have at most this many maximal networks on average, subsumption comes before merging.
+
+Merging would then save little, and its false alarm may come late: Paxos with four ballots takes longer to raise the
+alarm than to be decided exactly.
+"""
+
+
+class SearchAttempt(NamedTuple):
+    """One search in the sequence that a check tries. It runs only if all earlier searches have given up."""
+
+    mode: Mode | Literal["subsumption", "tour"]
+    system: System
+    options: SearchOptions
+
+    @property
+    def uses_clock(self) -> bool:
+        return self.mode == "abstraction" and self.system.clock is not None
+
+    def __str__(self) -> str:
+        if self.mode == "subsumption":
+            return "with only the maximal sets of messages"
+        if self.mode != "abstraction":
+            return f"in {self.mode} mode"
+        if self.options.merges_only_networks:
+            return "without merging process states"
+        return "without sorting steps by round"
+
+
+def attempts_for(
+    system: System, properties: Sequence[Property], mode: Mode | None, options: SearchOptions
+) -> list[SearchAttempt]:
+    """Return the searches of a check in their order. If the user has chosen a `mode`, the check begins with it."""
+    if mode is None and is_plain_variables(system):
+        mode = "variables"
+    elif mode is None and has_several_starts(system):  # the other modes need a single initial state
+        mode = "reference"
+    if mode not in (None, "abstraction"):
+        return [SearchAttempt(mode, system, options)]
+
+    has_key = system.abstraction_key is not None
+    may_merge = may_merge_states(system, properties)
+    unclocked = replace(system, clock=None)
+    exact = replace(options, max_events=MAX_MERGED_EVENTS)
+    attempts = []
+    if mode == "abstraction" or (may_merge and has_key):
+        attempts.append(SearchAttempt("abstraction", system, options))
+    attempts.append(SearchAttempt("reference", system, replace(options, max_events=MAX_REFERENCE_EVENTS)))
+    # A single process rarely has messages, and then there is nothing to merge.
+    if may_merge and (has_key or (mode is None and len(system.processes) > 1)):
+        if not has_key:
+            shortcut = replace(exact, max_networks_per_vector=MAX_NETWORKS_PER_VECTOR)
+            attempts.append(SearchAttempt("subsumption", unclocked, shortcut))
+        finest = replace(options, merges_only_networks=True, max_events=None if mode else MAX_MERGED_EVENTS)
+        attempts.append(SearchAttempt("abstraction", unclocked, finest))
+    if may_merge and any(attempt.mode == "abstraction" for attempt in attempts):
+        attempts.append(SearchAttempt("subsumption", unclocked, exact))
+    return [*attempts, SearchAttempt("bfs", system, options)]
+
+
+def may_merge_states(system: System, properties: Sequence[Property]) -> bool:
+    """Return whether states that differ only in their messages may be merged.
+
+    Merging is sound under two conditions. First, messages never leave the network, so extra messages can only add
+    behaviours. Second, no property needs the exact state graph.
+    """
+    return system.network is Network.DUPLICATING and not any(checked.kind.needs_all_states for checked in properties)
+
+
+def require_mergeable_states(system: System, properties: Sequence[Property]) -> None:
+    """Raise UsageError unless abstraction mode can check these properties of this system."""
+    if system.network is not Network.DUPLICATING:
+        raise UsageError(
+            f'abstraction mode needs a network whose messages never go away, not {system.network.value}; use mode="bfs"'
+        )
+    for checked in properties:
+        if checked.kind.needs_all_states:
+            raise UsageError(f'abstraction mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="bfs"')
+
+
+# These engines are imported on first use, because a server or a judge needs none of them, and bfs mode loads numpy.
+
+
+def _abstraction(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.checking.engine.abstraction.search import AbstractionSearch
+
+    require_mergeable_states(system, properties)
+    return AbstractionSearch(system, properties, options)
+
+
+def _subsumption(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.checking.engine.subsumption.search import SubsumptionSearch
+
+    require_mergeable_states(system, properties)
+    return SubsumptionSearch(system, properties, options)
+
+
+def _bfs(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.checking.engine.bfs.recovery import CompleteSearch
+
+    return CompleteSearch(system, properties, options)
+
+
+ENGINES: dict[str, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {
+    "abstraction": _abstraction,
+    "bfs": _bfs,
+    "reference": ReferenceSearch,
+    "subsumption": _subsumption,
+    "variables": VariablesSearch,
+}

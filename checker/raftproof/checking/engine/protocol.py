@@ -1,0 +1,133 @@
+"""The interface between `check` and the searches: the options and the results of every engine.
+
+To add an engine, write a class that implements `Engine`, and add it to `ENGINES` in `modes.py`.
+"""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from raftproof.checking.engine.audit.determinism import Answers
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.result import Counterexample
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.common.budget import Budget, Limit, SearchLimits, SearchProgress
+from raftproof.model import System, Value
+
+
+@dataclass(frozen=True)
+class SearchOptions:
+    """How to search. An engine ignores options that do not apply to it; none of them changes a verdict."""
+
+    limits: SearchLimits = field(default_factory=SearchLimits)
+    """When to stop with the verdict "inconclusive"."""
+
+    progress: Callable[[SearchProgress], None] | None = None
+    """Called a few times per second."""
+
+    symmetry: bool = True
+    """Whether states that differ only in process names count as one. It needs `System.permute`."""
+
+    workers: int | None = None
+    """The number of threads; None is one per core."""
+
+    max_events: int | None = None
+    """A search in plain Python gives up after this many events, so that the next search can take over.
+
+    Reference mode then also gives up at a limit of states or depth.
+    """
+
+    merges_only_networks: bool = False
+    """Makes abstraction mode keep different process states apart, even if they have the same abstraction key."""
+
+    max_networks_per_vector: int | None = None
+    """The subsumption search gives up if it explores more networks for the same process states, on average."""
+
+    confirming_systems: tuple[System, ...] = ()
+    """If the search explores a relaxed system, the systems in which it looks for a counterexample, in this order."""
+
+
+class SearchAborted(BaseException):
+    """Raised by a model that cannot answer, such as one that asks another program. The verdict is "inconclusive".
+
+    Any `Exception` in a step is a violation. Like `asyncio.CancelledError`, this is not one, so no handler in an
+    engine, a property or a constraint can take it for an answer.
+    """
+
+
+class Engine(Protocol):
+    """One search of one system, built as `SomeSearch(system, properties, options)`. Call `run` once, then read it.
+
+    The results are attributes, not a return value, because they must stay readable when `run` ends in an exception:
+    after Ctrl-C or a lack of memory, the user still gets the statistics reached.
+    """
+
+    semantics: Semantics
+    monitor: Monitor
+    """The properties, and the witnesses found."""
+
+    budget: Budget
+
+    visited_all: bool
+    """Whether the search has visited every reachable state."""
+
+    limit: Limit | None
+    """The limit that ended the search."""
+
+    counterexample: Counterexample | None
+
+    inconclusive_reason: str | None
+    """Why the search has no verdict although it reached no limit. `check` then makes its next search."""
+
+    def run(self) -> None:
+        """Explore until every state is visited, a property is violated, or a limit is reached.
+
+        A limit may also be raised as LimitError.
+        """
+
+    # Statistics for the `Result`, which defines them. None means that the engine cannot count them.
+
+    @property
+    def states(self) -> int: ...
+
+    @property
+    def all_states(self) -> int | None: ...
+
+    @property
+    def transitions(self) -> int: ...
+
+    @property
+    def depth(self) -> int: ...
+
+    @property
+    def stuck(self) -> int | None: ...
+
+    @property
+    def local_states(self) -> int: ...
+
+    @property
+    def local_transitions(self) -> int: ...
+
+    @property
+    def local_vectors(self) -> int | None: ...
+
+    @property
+    def uses_symmetry(self) -> bool: ...
+
+    @property
+    def warning(self) -> str | None: ...
+
+    def fingerprints(self) -> bytes:
+        """Return `Result.fingerprints`; empty if the engine does not keep the vectors of local states."""
+
+    # For the audits, which look for mistakes in the model after the search.
+
+    @property
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        """The steps that the constraint has allowed, as (pid, state, input)."""
+
+    def answers(self) -> Answers:
+        """Return the calls that the search has made to the model."""
+
+    def verify_symmetry(self) -> None:
+        """Raise ModelError if a wrong `System.permute` may have hidden states. Call it only if `uses_symmetry`."""

@@ -1,0 +1,362 @@
+"""The subsumption search: for each vector of process states, it explores only the maximal networks.
+
+Every stored state is real, and has its whole network. A subsumed state is only set aside, because more of its messages
+may turn out to be relevant. The search ends when every state is explored, or subsumed under the final relevance.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from typing import NamedTuple
+
+from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
+from raftproof.checking.engine.abstraction.numbering import IDENTITY, bits_of
+from raftproof.checking.engine.abstraction.search import MAX_TRIAL_DEPTH, TICKS_PER_BUDGET_CHECK
+from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, AlarmError, StepTable
+from raftproof.checking.engine.abstraction.symmetry_check import verify_constraint, verify_inputs
+from raftproof.checking.engine.audit.determinism import Answers
+from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation, witness_depth
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event
+from raftproof.checking.engine.semantics import Semantics, describe
+from raftproof.checking.engine.shrinking import shrink_behaviour
+from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
+from raftproof.checking.engine.subsumption.relevance import Relevance
+from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry, inverse
+from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
+from raftproof.model import Property, PropertyKind, System, Value
+
+COMPARISONS_PER_EVENT = 100
+"""This many comparisons of networks count as one event towards `SearchOptions.max_events`."""
+
+MAX_EXTENSION = 10
+"""While most states are subsumed, bfs mode would have far more, so the search may use this multiple of `max_events`."""
+
+
+class LinkedPath(NamedTuple):
+    """A behaviour, as its last step. The initial state has the path None."""
+
+    earlier: "LinkedPath | None"
+    event: int
+    permutation: int
+    """Renames the processes after the event, to make the vector canonical."""
+
+    length: int
+
+
+class AllowedMove(NamedTuple):
+    """A step that the constraint allows, with the node and the ghost after it."""
+
+    event: int
+    node: int
+    ghost: int
+    sent: int
+
+
+@dataclass(slots=True, eq=False)
+class Vector:
+    """The node of each process and the ghost, with all networks that the search has found for them."""
+
+    nodes: tuple[int, ...]
+    ghost: int
+    explored: list[int] = field(default_factory=list)
+    unexplored: dict[int, LinkedPath | None] = field(default_factory=dict)
+    messages: int = 0
+    """The union of the networks."""
+
+    relevant: int = 0
+    """The messages that were relevant when the networks were last compared."""
+
+    subsumed: int = 0
+    """The number of networks that remained unexplored after that comparison."""
+
+
+class SubsumptionSearch:
+    """The `Engine` whose results have the mode "subsumption". It needs a system for which `may_merge_states` holds."""
+
+    # Most states are never generated, so they cannot be counted.
+    all_states = None
+    local_vectors = None
+    stuck = None
+    warning = None
+
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
+        self.semantics = Semantics(system)
+        self.budget = Budget(options.limits, options.progress, is_abstract=True)
+        self.monitor = Monitor(properties)
+        self.states = 0
+        self.transitions = 0
+        self.depth = 0
+        self.visited_all = False
+        self.limit: Limit | None = None
+        self.inconclusive_reason: str | None = None
+        self.counterexample: Counterexample | None = None
+
+        self._options = options
+        self._ticks = 0
+        self._comparisons = 0
+        self._subsumed = 0
+        self._symmetry = Symmetry(system, options.symmetry)
+        self._steps = StepTable(self.semantics, self._symmetry, self.monitor, self._tick)
+        self._outcomes = OutcomeTable(self._steps, properties)
+        self._relevance = Relevance(self._steps, self._outcomes)
+        self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
+        self._vectors: dict[tuple[tuple[int, ...], int], Vector] = {}
+        self._waiting: dict[Vector, None] = {}  # an ordered set
+        self._moves: dict[tuple[int, int, int], list[AllowedMove]] = {}  # by node, ghost and inbox
+
+        # Each of these is a cached form of the method `_compute_...` of the same name.
+        self._canonical = cache(self._compute_canonical)
+        self._sorting_permutations = cache(self._compute_sorting_permutations)
+        self._permuted_node = cache(self._steps.nodes.permuted)
+
+    def run(self) -> None:
+        """Explore until every state is explored or subsumed, or a property is violated. Raises LimitError."""
+        self._symmetry.verify_initial(self.semantics.initial())
+        try:
+            self._explore()
+            if self.uses_symmetry:
+                verify_inputs(self._steps)
+                verify_constraint(self._steps)
+            self.visited_all = True
+        except LimitError as error:
+            if error.limit.kind not in (LimitKind.STATES, LimitKind.DEPTH):
+                raise
+            # The paths are not the shortest, so bfs mode may still find a violation within the same limit.
+            self.inconclusive_reason = f"the search of maximal networks has reached {error.limit}"
+        except (MemoryError, AsymmetryError):
+            raise
+        except (AlarmError, OverflowError) as error:
+            self.inconclusive_reason = None if self.counterexample else str(error) or describe(error)
+        except Exception as error:  # a model need not be prepared for the deliveries that `Relevance` tries
+            self.inconclusive_reason = f"a step that may be unreachable causes {describe(error)}"
+
+    def _explore(self) -> None:
+        steps = self._steps
+        initial = self.semantics.initial()
+        nodes = tuple(steps.nodes.number(node) for node in enumerate(initial.processes))
+        vector, _ = self._canonical(nodes, steps.ghosts.number(initial.ghost))  # no permutation changes this state
+        self._add(vector, sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps), None)
+        while self._waiting:
+            for vector in list(self._waiting):
+                del self._waiting[vector]
+                self._visit(vector)
+            if not self._waiting:
+                self._waiting = dict.fromkeys(filter(self._is_outdated, self._vectors.values()))
+        self._require_within_limits()
+
+    def _is_outdated(self, vector: Vector) -> bool:
+        self._tick()
+        return vector.relevant != self._relevance.relevant_among(vector.messages, vector.nodes)
+
+    def _add(self, vector: Vector, network: int, path: LinkedPath | None) -> None:
+        if not (vector.explored or vector.unexplored):
+            self._evaluate(vector, path)
+        if network not in vector.unexplored and network not in vector.explored:
+            vector.unexplored[network] = path
+            vector.messages |= network
+            self._waiting[vector] = None
+
+    def _visit(self, vector: Vector) -> None:
+        """Explore each network of a vector, unless an explored network contains all its relevant messages."""
+        vector.relevant = relevant = self._relevance.relevant_among(vector.messages, vector.nodes)
+        self._tick()
+        for network in sorted(vector.unexplored, key=lambda network: -(network & relevant).bit_count()):
+            needed = network & relevant
+            self._comparisons += len(vector.explored)
+            for explored in reversed(vector.explored):
+                if needed & explored == needed:
+                    break
+            else:
+                self._expand(vector, network, vector.unexplored.pop(network))
+        self._subsumed += len(vector.unexplored) - vector.subsumed
+        vector.subsumed = len(vector.unexplored)
+
+    def _expand(self, vector: Vector, network: int, path: LinkedPath | None) -> None:
+        self.states += 1
+        network, path, moves = self._saturate(vector, network, path)
+        vector.explored.append(network)
+        length = _length(path) + 1
+        permuted = self._steps.permuted_messages
+        images = {IDENTITY: network}
+        for pid, own_moves in enumerate(moves):
+            nodes = list(vector.nodes)
+            for event, node, ghost, sent in own_moves:
+                if node == vector.nodes[pid] and ghost == vector.ghost:
+                    continue
+                self.transitions += 1
+                nodes[pid] = node
+                target, permutation = self._canonical(tuple(nodes), ghost)
+                if permutation not in images:  # inboxes repeat much more often than networks, so they are cached
+                    inboxes = [network & addressed for addressed in self._steps.addressed_to]
+                    images[permutation] = sum([permuted(inbox, permutation) for inbox in inboxes])
+                network_after = images[permutation] | permuted(sent, permutation)
+                self._add(target, network_after, LinkedPath(path, event, permutation, length))
+
+    def _saturate(
+        self, vector: Vector, network: int, path: LinkedPath | None
+    ) -> tuple[int, LinkedPath | None, list[list[AllowedMove]]]:
+        """Take all steps that only send messages, because the result subsumes every state on the way.
+
+        Return the network and the path after these steps, and the moves that each process then has.
+        """
+        while True:
+            self._enter_depth(_length(path))
+            network_before = network
+            inboxes = zip(vector.nodes, self._steps.addressed_to, strict=True)
+            moves = [self._moves_of(node, vector.ghost, network & addressed, path) for node, addressed in inboxes]
+            for node, own_moves in zip(vector.nodes, moves, strict=True):
+                for move in own_moves:
+                    if move.node == node and move.ghost == vector.ghost and move.sent & ~network:
+                        network |= move.sent
+                        path = LinkedPath(path, move.event, IDENTITY, _length(path) + 1)
+            if network == network_before:
+                return network, path, moves
+
+    def _moves_of(self, node: int, ghost: int, inbox: int, path: LinkedPath | None) -> list[AllowedMove]:
+        """Return the distinct moves of one process at the end of a path, and check the steps that make them."""
+        inbox = self._relevance.effective_among(inbox, node)
+        if (known := self._moves.get((node, ghost, inbox))) is not None:
+            return known
+        moves: dict[int, AllowedMove] = {}
+        for event in [*self._outcomes.inputs(node), *bits_of(inbox)]:
+            effect, findings, recorded = self._outcomes.of(node, event)
+            after, sent, label = self._steps.effects.values[effect]
+            next_ghost = ghost if label is None else self._steps.next_ghost(ghost, label)
+            if effect == IMPOSSIBLE or next_ghost is None:
+                continue
+            self._outcomes.evaluated.add(recorded)
+            for name in findings:
+                if name not in self.monitor.witness_depth:
+                    self._report(name, LinkedPath(path, event, IDENTITY, _length(path) + 1))
+            move = moves.setdefault(effect, AllowedMove(event, node if after is None else after, next_ghost, sent))
+            self._relevance.add_step(node, move.node)
+        return self._moves.setdefault((node, ghost, inbox), list(moves.values()))
+
+    # Symmetry
+
+    def _compute_canonical(self, nodes: tuple[int, ...], ghost: int) -> tuple[Vector, int]:
+        """Return the canonical image of a vector, and the permutation that leads to it."""
+        steps = self._steps
+        orbits = [steps.nodes.origin(node)[0] for node in nodes]
+        steps.ghosts.origin(ghost)  # verifies that permutations compose
+        images = []
+        for permutation, old_pids in self._sorting_permutations(tuple(map(sorted(orbits).index, orbits))):
+            image = tuple([self._permuted_node(nodes[pid], permutation) for pid in old_pids])
+            images.append(((image, steps.ghosts.permuted(ghost, permutation)), permutation))
+        least, permutation = min(images)
+        if least not in self._vectors:
+            self._vectors[least] = Vector(*least)
+        return self._vectors[least], permutation
+
+    def _compute_sorting_permutations(self, ranks: tuple[int, ...]) -> list[tuple[int, tuple[int, ...]]]:
+        """Return the permutations that sort the processes by rank, each with the old pids in their new order."""
+        orders = list(map(inverse, self._symmetry.permutations))
+        images = [[ranks[pid] for pid in old_pids] for old_pids in orders]
+        least = min(images)
+        return [(permutation, orders[permutation]) for permutation, image in enumerate(images) if image == least]
+
+    # Findings
+
+    def _evaluate(self, vector: Vector, path: LinkedPath | None) -> None:
+        nodes = tuple([frozenset([node]) for node in vector.nodes])
+        for evaluator in self._evaluators:
+            name = evaluator.property.name
+            if name not in self.monitor.witness_depth and evaluator.finds(nodes, vector.ghost):
+                self._report(name, path)
+
+    def _report(self, name: str, path: LinkedPath | None) -> None:
+        """Replay a path to a finding. Record a witness, or record a counterexample and raise AlarmError.
+
+        A property may tell the processes apart, so the finding may occur only in an image of the path.
+        """
+        properties = self.monitor.properties
+        goals = {checked.name: checked for checked in properties if checked.kind is PropertyKind.SOMETIMES}
+        replaying = Semantics(self.semantics.system)
+        images = [self._events_of(path, permutation) for permutation in range(len(self._symmetry.permutations))]
+        for events in sorted(images, key=lambda events: [event.pid for event in events]):
+            if name in goals:
+                depth = witness_depth(replaying, goals[name], events)
+                if depth is not None:
+                    self.monitor.witness_depth[name] = depth
+                    return
+            elif found := first_violation(replaying, properties, execute(replaying, events) or []):
+                events = events[: found.length]
+                shrunk = shrink_behaviour(replaying, properties, found.name, events) or events
+                self.counterexample = counterexample(replaying, found.name, shrunk)
+                raise AlarmError(f"{found.name!r} is violated")
+        raise AlarmError(f"a behaviour that decides {name!r} cannot be replayed")
+
+    def _events_of(self, path: LinkedPath | None, permutation: int) -> list[Event]:
+        """Return the events that lead to the image of a path's last state under a permutation."""
+        events = []
+        while path:
+            permutation = self._steps.group.compose(permutation, path.permutation)
+            events.append(self._steps.events.values[self._steps.events.permuted(path.event, permutation)])
+            path = path.earlier
+        return events[::-1]
+
+    # Limits
+
+    def _enter_depth(self, depth: int) -> None:
+        """Raise LimitError or OverflowError unless the search may take steps from a state at this depth."""
+        self._tick()
+        self.depth = max(self.depth, depth)
+        max_depth = self._options.limits.max_depth
+        if max_depth is not None and depth >= max_depth:
+            raise LimitError(Limit.at(LimitKind.DEPTH, max_depth))
+        if depth > MAX_TRIAL_DEPTH:
+            raise OverflowError(TOO_LARGE)
+
+    def _tick(self) -> None:
+        """Count a piece of work, and check the limits now and then."""
+        if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
+            self._require_within_limits()
+            self._require_worthwhile()
+        self._ticks += 1
+
+    def _require_within_limits(self) -> None:
+        self.budget.require_within_limits(self.states, self.transitions, self.depth, len(self._waiting))
+
+    def _require_worthwhile(self) -> None:
+        """Raise OverflowError if a later search has the better chance."""
+        max_events = self._options.max_events
+        events = self.transitions + self._ticks + self._comparisons // COMPARISONS_PER_EVENT
+        if max_events and events > max_events * (MAX_EXTENSION if self._subsumed > self.states else 1):
+            raise OverflowError(TOO_LARGE)
+        max_networks = self._options.max_networks_per_vector
+        if max_networks and self.states > max_networks * len(self._vectors):
+            raise OverflowError("many states differ only in their messages")
+
+    # The rest of `Engine`
+
+    @property
+    def local_states(self) -> int:
+        nodes = self._steps.nodes
+        return len({nodes.values[node][1] for explored in self._steps.inputs for node in nodes.orbit(explored)})
+
+    @property
+    def local_transitions(self) -> int:
+        return len(self._steps.recorded)
+
+    @property
+    def uses_symmetry(self) -> bool:
+        return self._symmetry.is_used
+
+    @property
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return set(map(self._steps.arguments, self._outcomes.evaluated))
+
+    def fingerprints(self) -> bytes:
+        return b""
+
+    def answers(self) -> Answers:
+        return self._steps.answers(list(self._steps.ghost_updates))
+
+    def verify_symmetry(self) -> None:
+        """Do nothing, because this engine verifies the symmetry during `run`."""
+
+
+def _length(path: LinkedPath | None) -> int:
+    return path.length if path else 0

@@ -1,0 +1,217 @@
+"""The arrays that the compiled search reads, and the kernels that number vectors.
+
+The package's docstring defines node, step, ghost, label and vector.
+
+With symmetry, a vector stands for all its permutations, and only the *least* one is stored: the one whose row of
+numbers is lexicographically first. A *move* is the result of a step in a vector: the least permutation of the next
+vector, and the permutation that made it least. The search must apply that permutation to the network too.
+
+For example, let nodes 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy". In the
+vector [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
+So the move consists of the vector [0, 3] and the permutation that exchanges the processes.
+"""
+
+from typing import NamedTuple
+
+import numpy as np
+
+from raftproof.checking.engine.jit.kernel import inline, kernel
+from raftproof.checking.engine.tables.miss_kernels import MISS_GHOST, MISS_OUTCOME, defer, record_miss
+from raftproof.checking.engine.tables.row_kernels import (
+    LOW_32,
+    MAX_LOAD_PERCENT,
+    compare_rows,
+    copy_row,
+    hash_row,
+    intern_row,
+    map_get,
+    map_put,
+    prefetch_entry,
+)
+
+KEYS_AHEAD = 8
+"""`compute_moves` prefetches the slot of a move this many keys before it stores the move."""
+
+UNKNOWN = -1
+"""Marks an entry that is not computed yet."""
+
+DISABLED = -2
+"""Stored instead of a step number if the input is not enabled, or if a delivery has no effect."""
+
+NO_LABEL = -1
+"""The label of a step that the constraint ignores: it is always allowed, and leaves the ghost unchanged."""
+
+FORBIDDEN_GHOST = 2**31 - 2
+"""Takes the place of the next ghost if the constraint forbids the step."""
+
+FORBIDDEN_MOVE = -2
+"""Takes the place of a move if the constraint forbids the step."""
+
+# A move is `(vector << PERMUTATION_BITS) | permutation`.
+PERMUTATION_BITS = 16
+PERMUTATION_MASK = (1 << PERMUTATION_BITS) - 1
+
+# Columns of `LocalArrays.steps`. AFTER, FIRST_SEND and SEND_COUNT are valid only once HAS_OUTCOME is 1.
+AFTER = 0  # the node after the step; until then UNKNOWN
+LABEL = 1  # the constraint's label of the step, or NO_LABEL
+HAS_OUTCOME = 2  # 1 once the constraint has allowed the step somewhere, and the properties have seen it
+FIRST_SEND = 3  # where the step's messages start in `LocalArrays.sends`
+SEND_COUNT = 4
+PID = 5  # the process that takes the step
+STEP_COLUMNS = 6
+
+
+class LocalArrays(NamedTuple):
+    """The arrays that describe the steps of individual processes. `transitions.Tables` owns and fills them.
+
+    All arrays are int32, except those that store the keys of a map.
+    """
+
+    input_starts: np.ndarray
+    """[node] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
+    input_counts: np.ndarray
+    """[node] -> the number of these steps. Inputs are timeouts, requests and the like: all events but deliveries."""
+    input_steps: np.ndarray
+    """The lists of steps of all nodes, one after another."""
+    deliveries: np.ndarray
+    """[node, place of a message to it] -> step, DISABLED, or UNKNOWN (MISS_DELIVERY)."""
+    places: np.ndarray
+    """[message] -> its number among the messages to its receiver."""
+    receivers: np.ndarray
+    """[message] -> pid."""
+    steps: np.ndarray
+    """[step, column]; see the columns above."""
+    sends: np.ndarray
+    """The lists of messages of all steps, one after another."""
+    ghost_keys: np.ndarray
+    """With `ghost_values`, a map: (ghost << 32) | label -> next ghost, or FORBIDDEN_GHOST (absent: MISS_GHOST)."""
+    ghost_values: np.ndarray
+    permuted_nodes: np.ndarray
+    """[node, permutation] -> node."""
+    permuted_ghosts: np.ndarray
+    """[ghost, permutation] -> ghost."""
+    permutations: np.ndarray
+    """[permutation, pid] -> the new pid. Kernels read the numbers of permutations and processes from its shape."""
+
+
+# Positions in `VectorArrays.counts`.
+VECTOR_COUNT = 0
+MOVE_COUNT = 1
+
+# Rows of `VectorArrays.scratch`.
+NEXT_ROW = 0
+LEAST_ROW = 1
+PERMUTED_ROW = 2
+
+
+class VectorArrays(NamedTuple):
+    """All known vectors, and the moves between them. `vectors.Vectors` owns these arrays.
+
+    The network does not affect how a step changes a vector. So a move, with its costly search for the least
+    permutation, is computed once, and serves all states that have the vector.
+    """
+
+    rows: np.ndarray
+    """int32[vector] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
+    slots: np.ndarray
+    """The hash slots that form a row set together with `rows` (see `row_kernels`)."""
+    stabiliser_sizes: np.ndarray
+    """int32[vector] -> how many permutations leave it unchanged; at least 1, for the identity."""
+    move_keys: np.ndarray
+    """With `move_values`, a map: (vector << 32) | step -> move, or FORBIDDEN_MOVE (absent: MISS_MOVE)."""
+    move_values: np.ndarray
+    counts: np.ndarray
+    """int64[VECTOR_COUNT or MOVE_COUNT]."""
+    scratch: np.ndarray
+    """Three rows like those of `rows`. Only the thread that resolves misses uses them."""
+
+
+# Positions in the `counts` of a buffer of successors (`bfs.kernels.BfsSuccessors`).
+SUCCESSOR_COUNT = 0
+OVERFLOWED = 1  # 1 if the buffer was too small; its contents are then useless
+
+
+@inline
+def permute_vector(permutation, local, row, permuted):
+    """Write a permutation of the vector `row` to `permuted`."""
+    processes = local.permutations.shape[1]
+    for pid in range(processes):
+        permuted[local.permutations[permutation, pid]] = local.permuted_nodes[row[pid], permutation]
+    permuted[processes] = local.permuted_ghosts[row[processes], permutation]
+
+
+@kernel
+def intern_vector(local, vectors, row):
+    """Store the least permutation of `row` if it is new, and return the move to it. The table must have room."""
+    least = vectors.scratch[LEAST_ROW]
+    permuted = vectors.scratch[PERMUTED_ROW]
+    copy_row(row, least)
+    to_least = 0
+    ties = 1  # how many permutations give the least row; equally many leave that row unchanged
+    for permutation in range(1, local.permutations.shape[0]):
+        permute_vector(permutation, local, row, permuted)
+        order = compare_rows(permuted, least, permuted.size)
+        if order < 0:
+            copy_row(permuted, least)
+            to_least = permutation
+            ties = 1
+        elif order == 0:
+            ties += 1
+    count = vectors.counts[VECTOR_COUNT]
+    number = intern_row(vectors.rows, vectors.slots, count, least, hash_row(least, least.size))
+    if number == count:
+        vectors.stabiliser_sizes[number] = ties
+        vectors.counts[VECTOR_COUNT] += 1
+    return (number << PERMUTATION_BITS) | to_least
+
+
+@inline
+def has_room_for_move(vectors):
+    count = vectors.counts[VECTOR_COUNT]
+    return (
+        count < vectors.rows.shape[0]
+        and count * 100 <= vectors.slots.size * MAX_LOAD_PERCENT
+        and vectors.counts[MOVE_COUNT] * 100 <= vectors.move_keys.size * MAX_LOAD_PERCENT
+    )
+
+
+@kernel
+def compute_moves(keys, first, local, vectors, misses):
+    """Compute and store the move for each key in `keys[first:]`, stopping early if a table is full.
+
+    Return the position of the first unprocessed key, or `keys.size` if all are done. A key is deferred if the ghost
+    after its step, or the outcome of its step, has not been computed yet.
+    """
+    row = vectors.scratch[NEXT_ROW]
+    ghost_column = local.permutations.shape[1]
+    for position in range(first, keys.size):
+        if not has_room_for_move(vectors):
+            return position
+        if position + KEYS_AHEAD < keys.size:
+            prefetch_entry(vectors.move_keys, vectors.move_values, keys[position + KEYS_AHEAD])
+        key = keys[position]
+        step = key & LOW_32
+        copy_row(vectors.rows[key >> 32], row)
+        label = local.steps[step, LABEL]
+        is_allowed = True
+        if label != NO_LABEL:
+            ghost_key = (np.int64(row[ghost_column]) << 32) | label
+            ghost = map_get(local.ghost_keys, local.ghost_values, ghost_key)
+            if ghost < 0:
+                record_miss(misses, MISS_GHOST, ghost_key)
+                defer(misses, key)
+                continue
+            is_allowed = ghost != FORBIDDEN_GHOST
+            row[ghost_column] = ghost
+        # The constraint comes first: a step that it forbids never happens, so it must not count as a violation.
+        if is_allowed and not local.steps[step, HAS_OUTCOME]:
+            record_miss(misses, MISS_OUTCOME, step)
+            defer(misses, key)
+            continue
+        move = np.int64(FORBIDDEN_MOVE)
+        if is_allowed:
+            row[local.steps[step, PID]] = local.steps[step, AFTER]
+            move = intern_vector(local, vectors, row)
+        map_put(vectors.move_keys, vectors.move_values, key, move)
+        vectors.counts[MOVE_COUNT] += 1
+    return keys.size

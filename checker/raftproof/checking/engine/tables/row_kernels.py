@@ -1,0 +1,176 @@
+"""Two kinds of hash tables on plain arrays, for kernels. Both use linear probing, and never delete.
+
+A *row set* numbers rows of integers in the order of their first occurrence. `rows` has the rows, and `slots` has their
+numbers, at positions that depend on their hashes:
+
+    rows   [[4, 7], [5, 7]]
+    slots  [EMPTY, 1, EMPTY, 0]
+
+Rows are compared item by item, not only by hash. So two different states never count as one.
+
+A *map* has two arrays of equal length: `values[slot]` belongs to `keys[slot]`. Keys are int64, and not negative.
+
+No function here grows a table. The caller must keep a slot free, or probing never ends.
+"""
+
+import numpy as np
+
+from raftproof.checking.engine.jit.kernel import inline, kernel, read_ahead
+
+EMPTY = -1
+"""Marks a free slot. It is also the result of `map_get` for an absent key."""
+
+LOW_32 = 0xFFFFFFFF
+"""Extracts `low` from a packed pair `(high << 32) | low`."""
+
+MAX_LOAD_PERCENT = 60
+"""A table grows when more than this percentage of its slots is occupied, because linear probing then slows down."""
+
+
+# Rows
+
+
+@inline
+def copy_row(row, target):
+    """Copy a row to the start of another. For so few numbers, a loop is faster than a slice."""
+    for position in range(row.size):
+        target[position] = row[position]
+
+
+@inline
+def compare_rows(row, other, length):
+    """Compare the first `length` items of two rows lexicographically.
+
+    The result is negative if `row` is less than `other`, 0 if they are equal, and positive if `row` is greater.
+    """
+    for position in range(length):
+        if row[position] != other[position]:
+            return row[position] - other[position]
+    return 0
+
+
+# Hashes
+
+
+@inline
+def hash_row(row, length):
+    """Return a 64-bit hash of the first `length` items. All its bits are usable."""
+    value = np.uint64(0x9E3779B97F4A7C15)
+    for position in range(length):
+        value = (value ^ np.uint64(row[position])) * np.uint64(0x9FB21C651E98DF25)
+        value ^= value >> np.uint64(29)
+    # The finaliser of MurmurHash3.
+    value ^= value >> np.uint64(33)
+    value *= np.uint64(0xFF51AFD7ED558CCD)
+    value ^= value >> np.uint64(33)
+    value *= np.uint64(0xC4CEB9FE1A85EC53)
+    return value ^ (value >> np.uint64(33))
+
+
+@inline
+def hash_key(key):
+    """Return a cheap hash of an int64. Only its upper half is usable, which is enough for `home_slot`."""
+    return np.uint64(key) * np.uint64(0x9E3779B97F4A7C15)
+
+
+@inline
+def home_slot(hash_value, size):
+    """Return the slot at which probing starts, in a table of `size` slots."""
+    # Scale the upper half of the hash to the size. This needs no division, and the size need not be a power of two.
+    return np.int64(((hash_value >> np.uint64(32)) * np.uint64(size)) >> np.uint64(32))
+
+
+# Row sets
+
+
+@inline
+def is_row(rows, number, row):
+    """Return whether `row` starts with `rows[number]`. It may have more items, which do not count."""
+    for position in range(rows.shape[1]):
+        if rows[number, position] != row[position]:
+            return False
+    return True
+
+
+@inline
+def find_row(rows, slots, row, row_hash):
+    """Return the number of a row. If it is absent, return `~slot` (negative) for the free slot where it belongs."""
+    slot = home_slot(row_hash, slots.size)
+    while slots[slot] != EMPTY:
+        if is_row(rows, slots[slot], row):
+            return np.int64(slots[slot])
+        slot += 1
+        if slot == slots.size:
+            slot = 0
+    return np.int64(~slot)
+
+
+@inline
+def intern_row(rows, slots, count, row, row_hash):
+    """Return the number of a row in a set of `count` rows, adding the row if it is new.
+
+    A new row gets the number `count`. The caller must then increase its count of rows.
+    """
+    number = find_row(rows, slots, row, row_hash)
+    if number >= 0:
+        return number
+    slots[~number] = count
+    for position in range(rows.shape[1]):
+        rows[count, position] = row[position]
+    return np.int64(count)
+
+
+@kernel
+def rehash_rows(rows, slots, count):
+    """Rebuild the hash table for the first `count` rows. All of `slots` must be EMPTY before the call."""
+    for number in range(count):
+        slot = home_slot(hash_row(rows[number], rows.shape[1]), slots.size)
+        while slots[slot] != EMPTY:
+            slot += 1
+            if slot == slots.size:
+                slot = 0
+        slots[slot] = number
+
+
+# Maps
+
+
+@inline
+def prefetch_entry(keys, values, key):
+    """Prefetch the slot at which the search for a key starts."""
+    home = home_slot(hash_key(key), keys.size)
+    read_ahead(keys, home)
+    read_ahead(values, home)
+
+
+@inline
+def map_get(keys, values, key):
+    """Return the value of a key, EMPTY if it is absent."""
+    slot = home_slot(hash_key(key), keys.size)
+    while keys[slot] != EMPTY:
+        if keys[slot] == key:
+            return values[slot]
+        slot += 1
+        if slot == keys.size:
+            slot = 0
+    return values.dtype.type(EMPTY)
+
+
+@kernel
+def map_put(keys, values, key, value):
+    """Add a key, which must be absent."""
+    slot = home_slot(hash_key(key), keys.size)
+    while keys[slot] != EMPTY:
+        slot += 1
+        if slot == keys.size:
+            slot = 0
+    keys[slot] = key
+    values[slot] = value
+
+
+@kernel
+def rehash_map(old_keys, old_values, keys, values):
+    """Copy all entries of a map into an empty, larger one."""
+    for slot in range(old_keys.size):
+        if old_keys[slot] != EMPTY:
+            map_put(keys, values, old_keys[slot], old_values[slot])

@@ -1,0 +1,463 @@
+"""Calls the model's Python functions, and stores their results as numbers.
+
+The package's docstring defines node, message, step, ghost and label; `kernels.LocalArrays` documents the arrays.
+
+A step enters the tables in three stages, each only when a search needs it:
+
+1. It is *executed* (`Tables.step`), and gets a number and a label.
+2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables._compute_ghost`).
+3. Once it is allowed somewhere, it is checked against the step properties, and its *outcome* gets numbers: the next
+   node and the sent messages (`Tables._compute_outcome`).
+
+So a step that the constraint always forbids is never a violation, even if it raises, and the states after it never
+count.
+
+With symmetry, every value is numbered together with all its permutations, so that a kernel can permute it by a lookup.
+The model's symmetry is not trusted: every step is executed again under some permutations, the *probes*
+(`Symmetry.step_probes`). If the results do not match, that is a ModelError.
+
+The first step with a label is its *example*. The constraint sees it in place of all other steps with that label.
+"""
+
+from collections.abc import Callable, Iterable
+from functools import cache
+from typing import NamedTuple, NoReturn, TypeVar
+
+import numpy as np
+
+from raftproof.checking.engine.audit.determinism import Answers, Observation
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.semantics import Semantics, ghost_after
+from raftproof.checking.engine.symmetry import Permutation, Symmetry, compose
+from raftproof.checking.engine.tables.columns import Array, Column, IntegerMap, with_room
+from raftproof.checking.engine.tables.interners import ExactInterner, Interner
+from raftproof.checking.engine.tables.kernels import (
+    AFTER,
+    DISABLED,
+    FIRST_SEND,
+    FORBIDDEN_GHOST,
+    HAS_OUTCOME,
+    LABEL,
+    NO_LABEL,
+    PID,
+    SEND_COUNT,
+    STEP_COLUMNS,
+    UNKNOWN,
+    LocalArrays,
+)
+from raftproof.checking.engine.tables.miss_kernels import (
+    MISS_DELIVERY,
+    MISS_GHOST,
+    MISS_INPUTS,
+    MISS_OUTCOME,
+    CacheMisses,
+)
+from raftproof.checking.engine.tables.misses import deferred_items, keys_by_kind, new_misses
+from raftproof.checking.engine.tables.row_kernels import LOW_32
+from raftproof.common.errors import ModelError
+from raftproof.model import Deliver, Envelope, LabelledConstraint, Network, Step, Value
+from raftproof.model.properties import RAISED
+from raftproof.model.system import labelled
+
+T = TypeVar("T")
+
+Resolver = Callable[[Array], None]
+"""Computes the entries for the missed keys of one kind."""
+
+
+class ExecutedStep(NamedTuple):
+    """A step, given as model values instead of numbers. The fields are in the order of a constraint's arguments."""
+
+    pid: int
+    before: Value
+    input: Value
+    step: Step
+
+
+class BrokenStepError(Exception):
+    """The step in which `node` takes `input` violates the property `name`, or raises.
+
+    The tables do not know global states. The search catches this error, and finds a path to the step.
+    """
+
+    def __init__(self, name: str, node: int, input: Value) -> None:
+        super().__init__(name)
+        self.name = name
+        self.node = node
+        self.input = input
+
+
+class Tables:
+    """Numbers a system's nodes, messages, steps and ghosts as they are discovered, and owns the `LocalArrays`."""
+
+    def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor) -> None:
+        self.semantics = semantics
+        self.symmetry = symmetry
+        self.monitor = monitor
+        self.depth = 0  # set by the search: the depth at which a new step counts as a witness
+        self.resolvers: dict[int, Resolver] = {  # by kind of miss; other tables add theirs
+            MISS_INPUTS: for_each(self._compute_inputs),
+            MISS_DELIVERY: for_each(self._compute_delivery),
+            MISS_GHOST: for_each(self._compute_ghost),
+            MISS_OUTCOME: for_each(self._compute_outcome),
+        }
+        permutation_count = len(symmetry.permutations)
+        self._probes = [0, *symmetry.step_probes]  # the permutations under which each step is executed
+        self._permute_input = {first: cache(symmetry.value) for first in semantics.same_process}
+
+        # By node.
+        self.nodes: Interner[tuple[int, Value]] = Interner()
+        self.permuted_nodes = Column(permutation_count)
+        self._input_starts = Column(fill=UNKNOWN)
+        self.input_counts = Column()
+        self._input_steps = Column()
+        self._deliveries: Array = np.full((16, 16), UNKNOWN, np.int32)
+
+        # By message.
+        self.messages: Interner[Envelope] = Interner()
+        self.permuted_messages = Column(permutation_count)
+        self.places = Column()
+        self.receivers = Column()
+        self.senders = Column()
+        self._place_counts = [0] * len(semantics.system.processes)  # by receiver
+
+        # By step.
+        self._step_numbers: dict[tuple[int, Value], int] = {}  # (node, input) -> step, or DISABLED
+        self.step_rows = Column(width=STEP_COLUMNS)
+        self.befores = Column()  # the node that takes the step
+        self._inputs: list[Value] = []
+        self._sends = Column()
+        self._raising: set[int] = set()  # each is a violation as soon as the constraint allows it
+
+        # By ghost, and by label.
+        self._constraint = semantics.system.constraint
+        self.ghosts: Interner[Value] = Interner()
+        self.permuted_ghosts = Column(permutation_count)
+        self.next_ghosts = IntegerMap()
+        self.labels: Interner[Value] = ExactInterner()
+        self._examples: list[int] = []  # label -> its first step, which the constraint sees in place of all
+        self._probed_labels: dict[int, list[Value | None]] = {}  # example -> its label under each probe
+
+    @property
+    def local_transitions(self) -> int:
+        return len(self._step_numbers)
+
+    @property
+    def max_places(self) -> int:
+        """The largest number of known messages to one process."""
+        return max(self._place_counts)
+
+    def arrays(self) -> LocalArrays:
+        """Return the arrays for kernels; valid until the next miss is resolved."""
+        self._deliveries = with_room(self._deliveries, len(self.nodes), self.max_places, fill=UNKNOWN)
+        return LocalArrays(
+            input_starts=self._input_starts.array,
+            input_counts=self.input_counts.array,
+            input_steps=self._input_steps.array,
+            deliveries=self._deliveries,
+            places=self.places.array,
+            receivers=self.receivers.array,
+            steps=self.step_rows.array,
+            sends=self._sends.array,
+            ghost_keys=self.next_ghosts.keys,
+            ghost_values=self.next_ghosts.values,
+            permuted_nodes=self.permuted_nodes.array,
+            permuted_ghosts=self.permuted_ghosts.array,
+            permutations=np.array(self.symmetry.permutations, np.int32),
+        )
+
+    # From values to numbers
+
+    def node(self, pid: int, state: Value) -> int:
+        if (pid, state) not in self.nodes:
+            first = len(self.nodes)
+            self.number_orbit(self.nodes, self.permuted_nodes, (pid, state), self._permute_node)
+            for new in self.nodes.values[first:]:
+                self.semantics.add_state(*new)
+            self._input_starts.reserve(len(self.nodes))
+            self.input_counts.reserve(len(self.nodes))
+        return self.nodes.number((pid, state))
+
+    def ghost(self, ghost: Value) -> int:
+        if ghost not in self.ghosts:
+            first = len(self.ghosts)
+            self.number_orbit(self.ghosts, self.permuted_ghosts, ghost, self.symmetry.value)
+            for new in self.ghosts.values[first:]:
+                self.semantics.ghosts.add(new)
+        return self.ghosts.number(ghost)
+
+    def message(self, envelope: Envelope) -> int:
+        if envelope not in self.messages:
+            first = len(self.messages)
+            self.number_orbit(self.messages, self.permuted_messages, envelope, self.symmetry.envelope)
+            for new in self.messages.values[first:]:
+                self.semantics.add_message(new)
+                self.places.append(self._place_counts[new.to])
+                self._place_counts[new.to] += 1
+                self.receivers.append(new.to)
+                self.senders.append(new.sender)
+        return self.messages.number(envelope)
+
+    def _permute_node(self, node: tuple[int, Value], permutation: Permutation) -> tuple[int, Value]:
+        pid, state = node
+        return permutation[pid], self.symmetry.value(state, permutation)
+
+    def number_orbit(
+        self, interner: Interner[T], permuted: Column, value: T, permute: Callable[[T, Permutation], T]
+    ) -> None:
+        """Number a new value and all its permutations (its *orbit*), and append their rows to `permuted`."""
+        first = len(interner)
+        permutations = self.symmetry.permutations
+        orbit = [interner.number(value)]  # permutation -> the number of the permuted value
+        orbit += [interner.number(permute(value, permutation)) for permutation in permutations[1:]]
+        # The rows follow from `orbit` by composing permutations, without more calls of the model. That is right only if
+        # the model's `permute` respects composition, so test this for one pair.
+        if len(permutations) > 1:
+            in_two_steps = permute(permute(value, permutations[1]), permutations[-1])
+            in_one_step = permute(value, compose(permutations[-1], permutations[1]))
+            if in_two_steps != in_one_step:
+                raise ModelError(f"permute is not a permutation: renaming {value!r} twice leads to something else")
+        made_by: dict[int, int] = {}  # number -> the first permutation that gives it
+        for permutation, number in enumerate(orbit):
+            made_by.setdefault(number, permutation)
+        for number in range(first, len(interner)):
+            permuted.append([orbit[product] for product in self.symmetry.products(made_by[number])])
+
+    # From numbers to values
+
+    def vector(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
+        """Return the states of the processes and the ghost of a vector."""
+        *nodes, ghost = (int(number) for number in row)
+        return tuple(self.nodes.values[node][1] for node in nodes), self.ghosts.values[ghost]
+
+    def executed(self, step: int, permutation: int = 0) -> ExecutedStep:
+        """Return a step, or a permutation of it. `semantics` caches the results, so the tables need not keep them."""
+        return self._execute(self.befores.array[step], self._inputs[step], permutation)
+
+    def _execute(self, node: int, input: Value, permutation: int) -> ExecutedStep:
+        """Execute a permutation of the step in which `node` takes `input`.
+
+        The `step` field of the result is None if the input is disabled. If the process raised an exception, the field
+        contains that exception.
+        """
+        pid, before = self.nodes.values[self.permuted_nodes.array[node, permutation]]
+        if permutation != 0:
+            permute = self._permute_input[self.semantics.same_process[pid]]
+            input = permute(input, self.symmetry.permutations[permutation])
+        return ExecutedStep(pid, before, input, self.semantics.step(pid, before, input))  # type: ignore[arg-type]
+
+    def calls(self) -> Answers:
+        """Return the calls of the model that filled the tables, so that the audit can repeat them."""
+        nodes = self.nodes.values
+        with_inputs = np.flatnonzero(self._input_starts.array[: len(nodes)] != UNKNOWN)
+        observations = []
+        for key, next_ghost in zip(*self.next_ghosts.entries(), strict=True):
+            executed = self.executed(self._examples[int(key) & LOW_32])
+            after = None if next_ghost == FORBIDDEN_GHOST else self.ghosts.values[next_ghost]
+            if isinstance(executed.step, Step):
+                observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, after))
+        return Answers(
+            [nodes[node] for node in with_inputs],
+            [(*nodes[node], input) for node, input in self._step_numbers],
+            observations,
+        )
+
+    # Cache misses
+
+    def resolve(self, buffers: Iterable[CacheMisses]) -> None:
+        """Compute the missed entries. Raises BrokenStepError."""
+        for kind, keys in keys_by_kind(buffers).items():
+            self.resolvers[kind](keys)
+
+    def compute_entries(self, keys: Array, compute: Callable[[Array, int, CacheMisses], int]) -> None:
+        """Compute the entries of another table for `keys`, using a kernel that may have cache misses of its own.
+
+        `compute(keys, first, misses)` must make room in the table, compute entries from `keys[first]` on until the
+        table is full, and return the position at which it stopped.
+        """
+        while len(keys):
+            misses = new_misses(max_misses=4 * len(keys), max_deferred=len(keys))
+            done = 0
+            while done < len(keys):
+                done = compute(keys, done, misses)
+            self.resolve([misses])
+            keys = deferred_items(misses)
+
+    # Stage 1: executing steps
+
+    def _compute_inputs(self, node: int) -> None:
+        pid, state = self.nodes.values[node]
+        inputs = self.semantics.inputs(pid, state)
+        self.symmetry.verify_inputs(pid, state, inputs)
+        steps = [self.step(node, input) for input in inputs]
+        enabled = [step for step in steps if step != DISABLED]
+        self._input_starts.array[node] = self._input_steps.count
+        self.input_counts.array[node] = len(enabled)
+        for step in enabled:
+            self._input_steps.append(step)
+
+    def _compute_delivery(self, key: int) -> None:
+        node = key >> 32
+        message = key & LOW_32
+        _, sender, content = self.messages.values[message]
+        step = self.step(node, Deliver(sender, content))
+        # A duplicating network keeps the message, so a delivery that does nothing leads to the same global state.
+        # The properties see it once; then it is marked as disabled, and kernels skip it.
+        if self.semantics.system.network is Network.DUPLICATING and self._does_nothing(step):
+            self._compute_outcome(step)
+            step = DISABLED
+        self._deliveries[node, self.places.array[message]] = step
+
+    def _does_nothing(self, step: int) -> bool:
+        if step == DISABLED or step in self._raising:
+            return False
+        _, before, _, result = self.executed(step)
+        return bool(result.state == before and not result.sends and self.step_rows.array[step, LABEL] == NO_LABEL)
+
+    def step(self, node: int, input: Value) -> int:
+        """Return the number of a step, or DISABLED. A new step is executed, and its symmetry is verified."""
+        key = (node, input)
+        if key not in self._step_numbers:
+            self._step_numbers[key] = self._new_step(node, input)
+        return self._step_numbers[key]
+
+    def _new_step(self, node: int, input: Value) -> int:
+        pid, before = self.nodes.values[node]
+        result = self.semantics.step(pid, before, input)
+        if isinstance(result, Exception):
+            return self._new_raising_step(node, input)
+        permuted = [self._verify_permuted(node, input, result, each) for each in self.symmetry.step_probes]
+        if result is None:
+            return DISABLED
+        probed = [ExecutedStep(pid, before, input, result), *permuted]
+        for executed in probed:
+            self.semantics.envelopes(executed.pid, executed.step.sends)  # raises for an unknown receiver
+        label = NO_LABEL if self._constraint is None else self._number_label(probed)
+        return self._append_step(node, input, label)
+
+    def _new_raising_step(self, node: int, input: Value) -> int:
+        """Assign a number to a step in which the process raised an exception.
+
+        Raises BrokenStepError if the system has no constraint, because nothing can then forbid the step.
+        """
+        if self._constraint is None:
+            raise BrokenStepError(RAISED, node, input)
+        own_label = self.labels.number(object())  # a unique label, because there is no result to compute one from
+        step = self._append_step(node, input, own_label)
+        self._raising.add(step)
+        self._examples.append(step)
+        return step
+
+    def _append_step(self, node: int, input: Value, label: int) -> int:
+        row = [0] * STEP_COLUMNS
+        row[AFTER] = UNKNOWN
+        row[LABEL] = label
+        row[PID], _ = self.nodes.values[node]
+        self.befores.append(node)
+        self._inputs.append(input)
+        return self.step_rows.append(row)
+
+    def _verify_permuted(self, node: int, input: Value, result: Step | None, permutation: int) -> ExecutedStep:
+        """Execute a permutation of a step. Raises ModelError unless it gives the permuted `result`."""
+        names = self.symmetry.permutations[permutation]
+        permuted = self._execute(node, input, permutation)
+        if isinstance(permuted.step, Exception) or not self.symmetry.is_permuted(result, names, permuted.step):
+            pid, state = self.nodes.values[node]
+            self.symmetry.refuse(
+                f"process {pid} in {state!r} reacts to {input!r} differently once the processes are renamed"
+            )
+        return permuted
+
+    def _number_label(self, probed: list[ExecutedStep]) -> int:
+        """Return the number of a new step's label. `probed` contains the step itself, followed by its permuted copies.
+
+        A constraint that defines no labels may read any part of a step. In that case, each step gets a unique label.
+        """
+        step = self.step_rows.count
+        if not isinstance(self._constraint, LabelledConstraint):
+            self._examples.append(step)
+            return self.labels.number(step)
+        labels = [self._constraint.label(*executed) for executed in probed]
+        label = NO_LABEL if labels[0] is None else self.labels.number(labels[0])
+        is_new_label = label == len(self._examples)
+        if is_new_label:
+            self._examples.append(step)
+            self._probed_labels[step] = labels
+        # The constraint sees only the example of a label. So this step must agree with it under each probe too.
+        expected = [None] * len(labels) if label == NO_LABEL else self._probed_labels[self._examples[label]]
+        if labels != expected:
+            self._refuse_constraint(probed[0])
+        return label
+
+    # Stage 2: the constraint
+
+    def _compute_ghost(self, key: int) -> None:
+        ghost = key >> 32
+        example = self._examples[key & LOW_32]
+        before = self.ghosts.values[ghost]
+        after = self._observe(before, example, 0)
+        self.semantics.ghosts.add_after(before, after)
+        for probe, permutation in enumerate(self.symmetry.step_probes, 1):
+            permuted = self.ghosts.values[self.permuted_ghosts.array[ghost, permutation]]
+            expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[permutation])
+            if self._observe(permuted, example, probe) != expected:
+                self._refuse_constraint(self.executed(example))
+        self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
+
+    def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
+        """Pass a step to the constraint, and return the next ghost, or None if the constraint forbids the step.
+
+        The constraint sees the step `example` under the permutation `_probes[probe]`.
+        """
+        assert self._constraint is not None
+        if example in self._raising:
+            pid, before, input, _ = self.executed(example, self._probes[probe])
+            return None if labelled(self._constraint).forbids(ghost, pid, before, input) else ghost
+        if isinstance(self._constraint, LabelledConstraint):
+            label = self._probed_labels[example][probe]
+            return ghost if label is None else ghost_after(self._constraint.update(ghost, label))
+        return ghost_after(self._constraint.observe(ghost, *self.executed(example, self._probes[probe])))
+
+    def _refuse_constraint(self, executed: ExecutedStep) -> NoReturn:
+        self.symmetry.refuse(
+            f"the constraint distinguishes process {executed.pid} from the others after {executed.input!r}"
+        )
+
+    # Stage 3: outcomes
+
+    def _compute_outcome(self, step: int) -> None:
+        executed = self.executed(step)
+        broken = RAISED if step in self._raising else self._broken_property(step)
+        if broken is not None:
+            raise BrokenStepError(broken, self.node(executed.pid, executed.before), executed.input)
+        pid, _, _, result = executed
+        sends = [self.message(envelope) for envelope in self.semantics.envelopes(pid, result.sends)]
+        after = self.node(pid, result.state)
+        row = self.step_rows.array[step]
+        row[AFTER] = after
+        row[FIRST_SEND] = self._sends.count
+        row[SEND_COUNT] = len(sends)
+        row[HAS_OUTCOME] = 1
+        for message in sends:
+            self._sends.append(message)
+
+    def _broken_property(self, step: int) -> str | None:
+        """Return the name of a property that a step violates, or None if it violates no property.
+
+        A predicate may depend on process names, so the step is checked under every permutation in `_probes`.
+        """
+        for permutation in self._probes:
+            broken = self.monitor.broken_by_step(*self.executed(step, permutation), self.depth)
+            if broken is not None:
+                return broken
+        return None
+
+
+def for_each(compute: Callable[[int], None]) -> Resolver:
+    """Return a resolver that computes one key at a time."""
+
+    def resolve(keys: Array) -> None:
+        for key in keys.tolist():
+            compute(key)
+
+    return resolve

@@ -1,0 +1,114 @@
+"""The table of vectors: global states without their networks. `kernels` explains how they are stored."""
+
+from collections.abc import Sequence
+from functools import reduce
+from hashlib import blake2b
+
+import msgspec
+import numpy as np
+
+from raftproof.checking.engine.tables import kernels
+from raftproof.checking.engine.tables.columns import Array, IntegerMap, is_crowded
+from raftproof.checking.engine.tables.kernels import MOVE_COUNT, PERMUTATION_BITS, VECTOR_COUNT, VectorArrays
+from raftproof.checking.engine.tables.miss_kernels import MISS_MOVE, CacheMisses
+from raftproof.checking.engine.tables.row_kernels import EMPTY, rehash_rows
+from raftproof.checking.engine.tables.transitions import Tables
+from raftproof.model import Value
+
+
+class Vectors:
+    """Owns the `VectorArrays`, and computes the moves that kernels report as missing (MISS_MOVE)."""
+
+    def __init__(self, tables: Tables) -> None:
+        self._tables = tables
+        self._permutation_count = len(tables.symmetry.permutations)
+        width = len(tables.semantics.system.processes) + 1
+        self._rows: Array = np.zeros((256, width), np.int32)
+        self._slots: Array = np.full(1024, EMPTY, np.int32)
+        self._stabiliser_sizes: Array = np.zeros(256, np.int32)
+        self._moves = IntegerMap(np.int64)
+        self._counts = np.zeros(2, np.int64)
+        self._scratch = np.zeros((3, width), np.int32)
+        tables.resolvers[MISS_MOVE] = self._resolve_moves
+
+    def __len__(self) -> int:
+        return int(self._counts[VECTOR_COUNT])
+
+    @property
+    def rows(self) -> Array:
+        """For each vector, the node of each pid and then the ghost."""
+        return self._rows[: len(self)]
+
+    @property
+    def stabiliser_sizes(self) -> Array:
+        """For each vector, the number of permutations that leave it unchanged."""
+        return self._stabiliser_sizes[: len(self)]
+
+    @property
+    def orbit_sizes(self) -> Array:
+        """For each vector, the number of its distinct permutations."""
+        return self._permutation_count // self.stabiliser_sizes
+
+    def arrays(self) -> VectorArrays:
+        """Return the arrays for kernels; valid until the next miss is resolved."""
+        return VectorArrays(
+            rows=self._rows,
+            slots=self._slots,
+            stabiliser_sizes=self._stabiliser_sizes,
+            move_keys=self._moves.keys,
+            move_values=self._moves.values,
+            counts=self._counts,
+            scratch=self._scratch,
+        )
+
+    def number(self, row: Sequence[int]) -> int:
+        """Return the number of the least permutation of a vector, adding it if it is new."""
+        self._make_room()
+        move = kernels.intern_vector(self._tables.arrays(), self.arrays(), np.array(row, np.int32))
+        return int(move) >> PERMUTATION_BITS
+
+    def fingerprints(self) -> bytes:
+        """Return two uint64 values for each vector: its hash, and the number of its distinct permutations.
+
+        Fingerprints are used to count the distinct vectors across several searches. Each search numbers its values
+        differently, so the hash is computed from the values themselves. It is the least hash of any of the vector's
+        permutations.
+        """
+        tables = self._tables
+        node_hashes = stable_hashes(tables.nodes.values)
+        ghost_hashes = stable_hashes(tables.ghosts.values)
+
+        def hashes_under(permutation: int) -> Array:
+            nodes = tables.permuted_nodes.array[self.rows[:, :-1], permutation]
+            ghosts = tables.permuted_ghosts.array[self.rows[:, -1], permutation]
+            hashes: Array = node_hashes[nodes].sum(axis=1) + ghost_hashes[ghosts]
+            return hashes
+
+        least = reduce(np.minimum, map(hashes_under, range(self._permutation_count)))
+        return np.stack([least, self.orbit_sizes.astype("<u8")], axis=1).tobytes()
+
+    def _resolve_moves(self, keys: Array) -> None:
+        def compute(keys: Array, first: int, misses: CacheMisses) -> int:
+            self._make_room()
+            return int(kernels.compute_moves(keys, first, self._tables.arrays(), self.arrays(), misses))
+
+        self._tables.compute_entries(keys, compute)
+
+    def _make_room(self) -> None:
+        """Make room for one more vector and one more move."""
+        count = len(self)
+        if count >= len(self._rows):
+            # Without refcheck, the arrays may move in memory: a view such as `rows` is invalid after this.
+            self._rows.resize((2 * len(self._rows), self._rows.shape[1]), refcheck=False)
+            self._stabiliser_sizes.resize(len(self._rows), refcheck=False)
+        if is_crowded(count, self._slots):
+            self._slots = np.full(2 * self._slots.size, EMPTY, np.int32)
+            rehash_rows(self._rows, self._slots, count)
+        self._moves.make_room(int(self._counts[MOVE_COUNT]))
+
+
+def stable_hashes(values: Sequence[Value]) -> Array:
+    """Return a 64-bit hash of each value. Unlike `hash`, it is the same in every run of Python."""
+    encode = msgspec.msgpack.Encoder(order="deterministic", enc_hook=repr).encode
+    digests = [blake2b(encode(value), digest_size=8).digest() for value in values]
+    return np.frombuffer(b"".join(digests), "<u8")

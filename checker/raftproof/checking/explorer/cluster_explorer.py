@@ -1,0 +1,208 @@
+"""Explorer code shared by all Raft implementations: limits, the Play button, and conditions like "s1 is leader"."""
+
+import re
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, Literal, cast
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.checking.engine import GlobalState
+from raftproof.checking.engine.semantics import LocalMove
+from raftproof.checking.explorer.addresses import Cursor, SteppingSemantics
+from raftproof.checking.explorer.limits import ExplorerLimits
+from raftproof.checking.explorer.system_explorer import Explorer
+from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.system import HistoryVariables
+from raftproof.checking.raft.views import leadership
+from raftproof.checking.report.behaviour import ExecutedEvent
+from raftproof.checking.report.narrator import Narrator
+from raftproof.common.errors import UsageError
+from raftproof.model import Network, Property, System, Value, always
+from raftproof.narration.records import NarratedStep
+
+PHRASES = {
+    r"(?:the )?log of (s?\d+) is longer than (?:that of )?(s?\d+)(?:['\u2019]s)?": r"\1.last > \2.last",
+    r"(?:the )?log of (s?\d+) is shorter than (?:that of )?(s?\d+)(?:['\u2019]s)?": r"\1.last < \2.last",
+    r"(s?\d+) is (?:an? |the )?(leader|follower|candidate|pre-candidate)": r"\1.role == \2",
+    r"(s?\d+) is in term (\d+)": r"\1.term == \2",
+    r"(s?\d+) votes for (s?\d+)": r"\1.vote == \2",
+    r"(s?\d+) commits entry (\d+)": r"\1.commit >= \2",
+    r"two leaders": "two leaders in one term",
+}
+"""Conditions in words, and their comparisons or their full names."""
+
+# `leadership` is None, or begins with the term that a server leads.
+LEADER_GOALS = (
+    always("two leaders in one term", lambda a, b: not (a and b and a[0] == b[0]), "pair", view=leadership),
+    always("an old leader beside a new one", lambda a, b: not (a and b and a[0] < b[0]), "pair", view=leadership),
+)
+
+MESSAGES_PER_SERVER = 15
+"""A duplicating network keeps this many recent messages for each server of the cluster."""
+
+InputKind = Literal["timeout", "write", "heartbeat", "crash", "other"]
+
+PLAY_WEIGHTS = {
+    "delivery": 12.0,
+    "idle delivery": 3.0,
+    "write": 1.0,
+    "heartbeat": 0.4,
+    "timeout": 0.5,
+    "other": 0.2,
+    "loss": 0.1,
+    "crash": 0.02,
+    "needless timeout": 0.01,
+    "duplicate": 0.01,
+}
+"""How likely Play is to choose a step. As in a real cluster, messages are faster than timers, and faults are rare."""
+
+FAULTS = ("crash", "loss", "duplicate")
+"""Play stops if only these steps are left."""
+
+
+class ClusterSemantics(SteppingSemantics, ABC):
+    """Gives each write and read the next free number, so that a server need not list infinitely many requests."""
+
+    def __init__(self, system: System) -> None:
+        super().__init__(system)
+        if system.network is Network.DUPLICATING:
+            self.max_messages = MESSAGES_PER_SERVER * len(system.processes)
+
+    @abstractmethod
+    def actual_input(self, input: Value, ghost: Value) -> Value:
+        """Return a write or a read with the next free number, and any other input unchanged."""
+
+    def move(self, pid: int, before: Value, input: Value, ghost: Value) -> LocalMove | None:
+        return super().move(pid, before, self.actual_input(input, ghost), ghost)
+
+
+class ClusterExplorer(Explorer, ABC):
+    """A cluster of any Raft. `rules` decide which servers are a quorum."""
+
+    def __init__(
+        self, system: System, properties: Sequence[Property], narrator: Narrator, limits: ExplorerLimits, rules: Raft
+    ) -> None:
+        super().__init__(system, properties, narrator)
+        self._limits = limits
+        self._rules = rules
+
+    def describe_stepping(self) -> str:
+        kept = self.semantics.max_messages
+        losses = f"The network loses a message once {kept} newer messages have been sent." if kept else ""
+        return f"{losses} {self._limits.describe_optional()}".strip()
+
+    def choices(self, cursor: Cursor) -> tuple[dict[str, ExecutedEvent], list[str]]:
+        options = {}
+        exceeded: set[str] = set()
+        for id, option in cursor.options().items():
+            if forbidding := self._exceeded_by(option):
+                exceeded |= forbidding
+            else:
+                options[id] = option
+        notices = [self._limits.explain(exceeded)] if exceeded else []
+        if any(cursor.outage) and not self._has_quorum(cursor):
+            notices.append(
+                f"No quorum is left, because {cursor.outage.describe(self.names)}. The cluster cannot elect a leader "
+                "or commit new writes until you bring a server back up or restore a link."
+            )
+        return options, notices
+
+    def _exceeded_by(self, option: ExecutedEvent) -> set[str]:
+        pid, input, _ = option.event
+        before = self.server_of(option.before.processes[pid])
+        term = self.server_of(option.after.processes[pid]).current_term
+        if self.kind_of(input) == "timeout":  # with PreVote, the timeout itself does not raise the term yet
+            term = before.current_term + 1
+        started = term if term > before.current_term else 0
+        return self._limits.exceeded(started, history_of(option.before), history_of(option.after))
+
+    def _has_quorum(self, cursor: Cursor) -> bool:
+        servers = [self.server_of(node) for node in cursor.behaviour.state.processes]
+        for server in servers:
+            reachable = [other.id for other in servers if cursor.outage.connects(server.id, other.id)]
+            if self._rules.is_quorum(server, reachable):
+                return True
+        return False
+
+    def play_weights(
+        self, cursor: Cursor, options: dict[str, ExecutedEvent], steps: dict[str, NarratedStep]
+    ) -> dict[str, float]:
+        kinds = {id: self._play_kind(cursor, option, steps[id]) for id, option in options.items()}
+        if all(kind in FAULTS for kind in kinds.values()):
+            return {}
+        # The variants of an input, such as a compaction up to each index, share their weight.
+        variants = Counter((steps[id].lane, kind) for id, kind in kinds.items() if steps[id].message is None)
+        return {id: PLAY_WEIGHTS[kind] / max(1, variants[steps[id].lane, kind]) for id, kind in kinds.items()}
+
+    def _play_kind(self, cursor: Cursor, option: ExecutedEvent, step: NarratedStep) -> str:
+        """Return the key of a step in PLAY_WEIGHTS."""
+        if option.event.lost:
+            return "loss"
+        if step.message is not None:
+            if not cursor.behaviour.is_in_flight(step.message):
+                return "duplicate"
+            return "idle delivery" if step.is_minor else "delivery"
+        kind = self.kind_of(option.event.input)
+        return "needless timeout" if kind == "timeout" and self._hears_leader(cursor, step.lane) else kind
+
+    def _hears_leader(self, cursor: Cursor, pid: int) -> bool:
+        """Return whether a leader's heartbeats would reset the election timer of a server."""
+        servers = [self.server_of(node) for node in cursor.behaviour.state.processes]
+        leaders = [server for server in servers if server.role is core.Role.LEADER]
+        return any(
+            leader.current_term >= servers[pid].current_term and cursor.outage.connects(leader.id, pid)
+            for leader in leaders
+        )
+
+    def search_space(self, cursor: Cursor) -> tuple[System, str]:
+        state = cursor.behaviour.state
+        term = max(self.server_of(node).current_term for node in state.processes)
+        bounds = self._limits.for_search(term, history_of(state))
+        return self.system_within(bounds), self.describe_bounds(bounds)
+
+    def suggestions(self) -> list[str]:
+        first, *others = self.names
+        second = others[0] if others else first
+        examples = [f"log of {second} is longer than {first}'s", f"{second} is leader and {first}.commit >= 1"]
+        return [*super().suggestions(), *examples]
+
+    def comparison(self, phrase: str) -> str:
+        for pattern, template in PHRASES.items():
+            match = re.fullmatch(pattern, phrase.lower())
+            if match:
+                return match.expand(template)
+        return phrase
+
+    def check_value(self, field: str, value: Any) -> None:
+        known = self.narrator.values(self.semantics.initial().processes[0])
+        if field not in known:
+            raise UsageError(f"unknown field {field!r}: expected {', '.join(known)}")
+        if value is None:
+            return
+        words = {"role": [role.value for role in core.Role], "vote": [*self.names, "None"]}.get(field)
+        if words and str(value) not in words:
+            raise UsageError(f"invalid {field} {value!r}: expected {', '.join(words)}")
+        if not words and not isinstance(value, int):
+            raise UsageError(f"invalid {field} {value!r}: expected a number")
+
+    @abstractmethod
+    def server_of(self, node: Any) -> core.ServerState:
+        """Return the Raft state within the state of a process."""
+
+    @abstractmethod
+    def kind_of(self, input: Any) -> InputKind:
+        """Classify an input for Play and for the limit on terms."""
+
+    @abstractmethod
+    def system_within(self, bounds: Bounds) -> System:
+        """Return the cluster as a finite model."""
+
+    @abstractmethod
+    def describe_bounds(self, bounds: Bounds) -> str:
+        """Return bounds in words."""
+
+
+def history_of(state: GlobalState) -> HistoryVariables:
+    return cast(HistoryVariables, state.ghost)

@@ -1,0 +1,225 @@
+"""Follows a *deviation*, a step that the specification forbids, to a violated property.
+
+A deviation only shows that the rules differ from Raft's. Whether they are unsafe often becomes clear only many steps
+later, beyond the bounds in which the step was found. So random continuations of its behaviour are tried, in larger
+bounds. They consist of rounds within a partition: most violations require a whole election by just the right servers,
+which single random steps rarely complete.
+"""
+
+import re
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftimpl.core.raft import Raft
+from raftproof.checking.engine import Counterexample, Event
+from raftproof.checking.engine.behaviour import MAX_CACHED, TakenEvent
+from raftproof.checking.engine.counterexamples import counterexample, execute, explained
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.engine.shrinking import shrink_behaviour
+from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
+from raftproof.checking.raft.liveness.synchrony import LIVENESS, liveness_property
+from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader
+from raftproof.checking.raft.properties import raft_properties, safety
+from raftproof.checking.raft.properties.contract import CLAUSES
+from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.rounds import Group, RandomRounds, kind_of_input
+from raftproof.checking.raft.system import raft_system
+from raftproof.common.budget import Budget
+from raftproof.common.errors import UsageError
+from raftproof.common.randomness import Rng
+from raftproof.model import Property, PropertyKind
+from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
+
+CONTINUATIONS = 300
+LEADERSHIPS = 3
+"""The length of a continuation."""
+
+LIVENESS_CONTINUATIONS = 20
+"""The number of short continuations that are checked for liveness, which is slow."""
+
+MORE_EVENTS = {"terms": 6, "writes": 3, "reads": 5, "crashes": 2, "heartbeats": 19, "quorum_timeouts": 4}
+"""How much each bound grows."""
+
+MORE_IF_ANY = {"compactions": 2, "changes": 2, "transfers": 1}
+"""The same for events that would only distract if the deviation was found without them."""
+
+KINDS: Sequence[type] = (
+    core.ClientRequest,
+    core.ReadRequest,
+    core.Change,
+    core.Compact,
+    core.HeartbeatTimeout,
+    core.TransferLeadership,
+    Crash,
+    CrashWithin,
+    HearsLeader,
+)
+"""The inputs between elections. In place of an impossible one, an old message arrives."""
+
+
+class Consequence(NamedTuple):
+    """A behaviour that violates a property, and bounds that contain it."""
+
+    counterexample: Counterexample
+    bounds: Bounds
+
+
+class KnownDeviation(NamedTuple):
+    """A kind of forbidden step, and the size of a cluster in which its continuations have violated nothing.
+
+    Continuations never change that size, and a wrong quorum may be harmless with four servers but not with six.
+    """
+
+    kind: str
+    servers: int
+
+
+def is_deviation(found: Counterexample | None) -> bool:
+    """Return whether a counterexample ends in a forbidden step, and shows no more than that."""
+    return found is not None and found.violated == NAME
+
+
+def kind_of_deviation(explanation: str | None) -> str:
+    """Return what all steps that break one guard have in common: their explanation, without numbers and lists."""
+    return re.sub(r"\[.*\]|\{.*\}|\d+", "", explanation or "")
+
+
+def tolerating(checked: Property, known: Collection[KnownDeviation], servers: int) -> Property:
+    """Return the refinement without the deviations known for this cluster size. Other properties stay as they are."""
+    kinds = {each.kind for each in known if each.servers == servers}
+    if checked.name != NAME or not kinds:
+        return checked
+
+    def is_allowed_or_known(*step: Any) -> bool:
+        return checked.function(*step) or kind_of_deviation(checked.explanation(*step)) in kinds
+
+    return replace(checked, function=is_allowed_or_known)
+
+
+def enlarged(bounds: Bounds) -> Bounds:
+    """Return bounds that contain these, in which any server may be elected and all links work."""
+    more = MORE_EVENTS | {name: count for name, count in MORE_IF_ANY.items() if getattr(bounds, name)}
+    counts: dict[str, Any] = {name: min(getattr(bounds, name) + count, MAX_COUNT) for name, count in more.items()}
+    return replace(bounds, candidates={}, cut=(), **counts)
+
+
+def tightened(bounds: Bounds, variant: type[Raft], events: Sequence[Event]) -> Bounds:
+    """Return bounds with the least counts that still contain a behaviour."""
+    for name in (*MORE_EVENTS, *MORE_IF_ANY):
+        for count in range(getattr(bounds, name)):
+            fewer: dict[str, Any] = {name: count}
+            with suppress(UsageError):  # some flags need at least one event
+                smaller = replace(bounds, **fewer)
+                if execute(Semantics(raft_system(smaller, variant)), events) is not None:
+                    bounds = smaller
+                    break
+    return bounds
+
+
+def consequence_of(
+    deviation: Counterexample, bounds: Bounds, variant: type[Raft], names: Collection[str], budget: Budget
+) -> Consequence | None:
+    """Search for a violation of one of the named properties after a deviation. Raises LimitError.
+
+    The result is shrunk, and is the same in every run. None proves nothing.
+    """
+    larger = enlarged(bounds)
+    # A clause of the contract or a stale configuration would also end the search before any harm is done.
+    left_out = {NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
+    of_bounds = {each.name for each in raft_properties(bounds, variant) if each.kind is PropertyKind.ALWAYS}
+    wants_all = of_bounds <= set(names)  # the larger bounds have reads, and so one more property
+    properties = [
+        each for each in safety(larger, variant) if (wants_all or each.name in names) and each.name not in left_out
+    ]
+    semantics = Semantics(raft_system(larger, variant), MAX_CACHED)
+    searches = [(Monitor(properties), CONTINUATIONS, LEADERSHIPS)]
+    if wants_all or LIVENESS in names:
+        searches.append((Monitor([liveness_property(larger, variant)]), LIVENESS_CONTINUATIONS, 0))
+    for monitor, count, leaderships in searches:
+        for seed in range(count):
+            budget.require_within_limits(0, 0, 0, count - seed)
+            run = Continuation(semantics, larger, monitor, deviation.events, Rng(seed))
+            run.go_on(leaderships)
+            if run.violated:
+                shortest = shrink_behaviour(semantics, monitor.properties, run.violated, run.events)
+                found = counterexample(semantics, run.violated, run.events if shortest is None else shortest)
+                return Consequence(explained(found, monitor.properties), tightened(larger, variant, found.events))
+    return None
+
+
+class Continuation(RandomRounds):
+    """A deviation, followed by random rounds. It ends at the first violation."""
+
+    def __init__(
+        self, semantics: Semantics, bounds: Bounds, monitor: Monitor, deviation: Sequence[Event], rng: Rng
+    ) -> None:
+        super().__init__(semantics, bounds, monitor, rng)
+        self._deviation = deviation
+        # The kinds of input that led to one wrong step are likely to lead to another.
+        self._suspects = [kind for event in deviation if (kind := kind_of_input(event.input)) in KINDS]
+
+    def go_on(self, leaderships: int) -> None:
+        """Deviate, and let the leaders of that moment work. Then elect others."""
+        self._deviate(is_interrupted=leaderships > 0 and self._rng.chance(0.5))
+        self._work()
+        for _ in range(leaderships):
+            pid = self._rng.one_of(self._servers)
+            self._win(pid, self._group(pid) if self._rng.chance(0.5) else self._servers)
+            self._work()
+
+    def _deviate(self, is_interrupted: bool) -> None:
+        """Take the events of the deviation, or similar ones: the shortest wrong behaviour is often harmless."""
+        rng = self._rng
+        varies = rng.chance(0.5)
+        length = len(self._deviation)
+        interruption = max(rng.below(length), rng.below(length)) if is_interrupted else None
+        taken = None
+        for position, event in enumerate(self._deviation):
+            if position == interruption:
+                waiting = self._deviation[position:] if rng.chance(0.5) else [event]
+                self._commit_without({each.pid for each in waiting})
+            is_varied = varies and kind_of_input(event.input) is core.Change
+            taken = (None if is_varied else self.take(event)) or self._take_similar(event)
+        if taken and rng.chance(0.5):  # a wrong message does harm only if it arrives
+            self.deliver(taken.move.envelopes)
+
+    def _take_similar(self, event: Event) -> TakenEvent | None:
+        """Take the last message of the same type on the same link, or any input of the same kind."""
+        if event.envelope:
+            to, sender, message = event.envelope
+            similar = [Event.delivery(each) for each in self.messages(type(message), sender, to)[-1:]]
+        else:
+            similar = [Event(event.pid, input) for input in self._inputs(event.pid, kind_of_input(event.input))]
+        return self.take(self._rng.one_of(similar)) if similar else None
+
+    def _commit_without(self, absent: Group) -> None:
+        """Let the other servers try to commit a write, under their leader or a new one."""
+        group = [pid for pid in self._servers if pid not in absent]
+        if group:
+            pid = self._rng.one_of([pid for pid in group if leads(self.server(pid))] or group)
+            if not leads(self.server(pid)):
+                self._win(pid, group)
+            self.write(pid, group)
+            self.heartbeat(pid, group)
+
+    def _work(self) -> None:
+        """Give some inputs, mostly to leaders. Then let each leader replicate to a part of the cluster."""
+        rng = self._rng
+        servers = self._servers
+        groups = {pid: self._group(pid) for pid in servers}
+        leaders = [pid for pid in servers if leads(self.server(pid))]
+        for _ in range(rng.below(4)):
+            pid = rng.one_of(leaders if leaders and rng.chance(0.7) else servers)
+            kind = rng.one_of(self._suspects if self._suspects and rng.chance(0.5) else KINDS)
+            self._round(pid, kind, groups[pid] if rng.chance(0.6) else ())
+        for pid in leaders:
+            if rng.chance(0.7):
+                self.heartbeat(pid, groups[pid])
+        if core.ReadRequest in self._suspects:  # a read can be stale only after a later commit
+            for pid in sorted(leaders, key=lambda pid: self.server(pid).current_term)[:-1]:
+                self.read(pid, self._group(pid))

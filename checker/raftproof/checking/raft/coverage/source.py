@@ -1,0 +1,228 @@
+"""Coverage: the rules and branches of the core that a check never ran.
+
+The judged steps are executed again under coverage.py. So steps beyond the bounds do not count, and neither do the
+runs that a property makes on its own.
+"""
+
+import inspect
+import json
+import linecache
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import lru_cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from raftimpl.core import flow, members, raft
+from raftimpl.core.raft import Raft
+from raftproof.checking.engine.result import Arc, Covered
+from raftproof.checking.engine.semantics import execute_step
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.coverage.situations import duplicates_among, situations_of
+from raftproof.checking.raft.process import ModelNode, RaftProcess
+from raftproof.model import Property, Step, sometimes
+
+if TYPE_CHECKING:
+    import coverage
+
+DIFFERS = "A step differs from Raft's"
+
+CORE = {module.__name__: module for module in (raft, flow, members)}
+"""The modules with rules."""
+
+OPTIONS = {
+    r"joint|outgoing": "--changes 1 --joint",
+    r"pre_?vote|ignores_candidate": "--pre-vote",
+    r"must_campaign": "--changes 2 --spares 1 --learners --terms 4",
+    r"transfer|timeout_?now|take_over": "--transfers 1 --terms 2",
+    r"check_?quorum|step_down_in_term": "--quorum-timeouts 1",
+    r"snapshot|compact|restored|installed": "--compactions 1 --heartbeats 1",
+    r"readindex|read\.origin|read_index_response": "--reads 1 --forwarding",
+    r"(\b|_)read": "--reads 1",
+    r"forwarded|to_leader|client_request": "--writes 1 --forwarding",
+    r"configuration|change|committed_in_term": "--changes 2 --spares 1 --learners",
+    r"heartbeat": "--heartbeats 1",
+    r"reject|conflict|log_matches": "--terms 3",
+}
+"""The options that lead to a part of the core, by the words in its source. The first match counts."""
+
+
+class UncoveredRule(NamedTuple):
+    """A rule that never ran, or a branch of one, from `line` on."""
+
+    rule: str
+    file: str
+    line: int
+    is_whole_rule: bool
+    options: str
+    """The options of a check that lead there; empty if none are known."""
+
+    @property
+    def is_own(self) -> bool:
+        """Whether the rule is a changed one; only these have the name of their class."""
+        return "." in self.rule
+
+
+class Coverage(NamedTuple):
+    """Numbers of rules and statements, without `raise`, and the parts that never ran."""
+
+    rules: int
+    rules_run: int
+    statements: int
+    statements_run: int
+    gaps: tuple[UncoveredRule, ...]
+
+
+def differs_from_raft(bounds: Bounds, runs_own_timers: bool = False) -> Property:
+    """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`.
+
+    A check that `runs_own_timers` is about changed rules, even if all steps of the core are Raft's.
+    """
+    original = RaftProcess(bounds.raft(), bounds)
+
+    def differs(before: ModelNode, input: Any, step: Step) -> bool:
+        return runs_own_timers or execute_step(original, before, input) != step
+
+    return sometimes(DIFFERS, differs, "step", symmetric=True)
+
+
+def covered_by(
+    bounds: Bounds, variant: type[Raft], is_exhaustive: bool, traces: bool, steps: Iterable[tuple[int, Any, Any]]
+) -> Covered:
+    """Return the situations of steps, given as (pid, node, input), and with `traces` also their arcs.
+
+    Inputs without an effect on these nodes count too.
+    """
+    inputs = defaultdict(list)
+    for _, node, input in steps:
+        inputs[node].append(input)
+    process = RaftProcess(bounds.raft(variant), bounds)
+    # A tour never continues after a duplicate, so it would not see the harm that the duplicate does.
+    duplicates = duplicates_among(process, inputs) if is_exhaustive else ()
+    if traces or not is_exhaustive:  # the tours reach all their situations, so other explorations save the time
+        for node, given in inputs.items():
+            given += process.ignored_inputs(node)
+    arcs = arcs_of(bounds, variant, inputs) if traces else ()
+    return frozenset((*arcs, *duplicates, *situations_of(bounds, inputs, is_exhaustive)))
+
+
+def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iterable[Any]]) -> frozenset[Arc]:
+    """Return the arcs that nodes take with their inputs."""
+    process = RaftProcess(bounds.raft(variant), bounds)
+    files = source_files(variant)
+    with new_measurement(files.values()) as measurement:
+        with measurement.collect():
+            bounds.raft(variant).start(0)
+            for node, given in inputs.items():
+                for input in given:
+                    process.step(node, input)
+        data = measurement.get_data()
+        return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ())
+
+
+def coverage_of(arcs: Iterable[Arc], variant: type[Raft], bounds: Bounds | None = None) -> Coverage:
+    """Return the coverage of the core and of a variant's own rules. Options within `bounds` are not suggested."""
+    gaps: list[UncoveredRule] = []
+    summaries = []
+    for file, rule, report in reports_of_rules(arcs, variant):
+        summaries.append(report["summary"])
+        if not report["executed_lines"]:
+            gaps.append(
+                UncoveredRule(rule, file, report["missing_lines"][0], True, options_for(rule.split(".")[-1], bounds))
+            )
+            continue
+        for line, source in missing_branches(file, report):
+            gaps.append(UncoveredRule(rule, file, line, False, options_for(f"{rule.split('.')[-1]} {source}", bounds)))
+    return Coverage(
+        rules=len(summaries),
+        rules_run=sum(summary["covered_lines"] > 0 for summary in summaries),
+        statements=sum(summary["num_statements"] for summary in summaries),
+        statements_run=sum(summary["covered_lines"] for summary in summaries),
+        gaps=tuple(gaps),
+    )
+
+
+def missing_branches(file: str, report: dict[str, Any]) -> Iterator[tuple[int, str]]:
+    """Yield the first line and the source of each branch that was not taken, without those inside another one."""
+    for condition, target in report["missing_branches"]:
+        source = linecache.getline(file, condition)
+        if source.lstrip().startswith("case "):
+            if target == condition + 1:  # the other way only leads to the next case
+                yield target, source
+        elif condition in report["executed_lines"]:
+            line = target if target in report["missing_lines"] else condition
+            yield line, source + linecache.getline(file, line)
+
+
+def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    """Yield the file, the name and the report of each rule in use. A changed rule has the name of its class, too."""
+    classes = {each.__name__ for each in variant.__mro__}
+    for module, file in source_files(variant).items():
+        taken = [(source, target) for name, source, target in arcs if name == module]
+        reports = reports_of_core(file, frozenset(taken)) if module in CORE else reports_of_functions(file, taken)
+        for name, report in reports.items():
+            owner, _, rule = name.rpartition(".")
+            is_replaced = getattr(getattr(variant, rule, None), "__qualname__", name) != name
+            is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
+            if rule and is_in_use and (module in CORE or owner in classes):
+                yield file, rule if module in CORE else name, report
+
+
+@lru_cache(maxsize=256)
+def reports_of_core(file: str, taken: frozenset[tuple[int, int]]) -> dict[str, dict[str, Any]]:
+    """Cache the reports on the core: each one parses the file again, and many explorations take the same arcs."""
+    return reports_of_functions(file, list(taken))
+
+
+def reports_of_functions(file: str, taken: list[tuple[int, int]], *excluded: str) -> dict[str, dict[str, Any]]:
+    """Return coverage.py's report on each function of a file, by its qualified name, if these arcs were taken.
+
+    Lines that match one of the patterns `excluded` do not count.
+    """
+    with new_measurement([file], *excluded) as measurement, TemporaryDirectory() as directory:
+        measurement.get_data().add_arcs({file: taken})
+        path = Path(directory) / "coverage.json"
+        measurement.json_report([file], outfile=str(path))
+        (of_file,) = json.loads(path.read_bytes())["files"].values()
+    return dict(of_file["functions"])
+
+
+def source_files(variant: type[Raft]) -> dict[str, str]:
+    """Return the files of a variant, its bases and the core, by module. Workers may have them in other directories."""
+    files = {name: str(Path(inspect.getfile(module)).resolve()) for name, module in CORE.items()}
+    for each in variant.__mro__:
+        with suppress(TypeError, OSError):  # a class without a source file
+            file = Path(inspect.getsourcefile(each) or "")
+            if file.is_file():
+                files[each.__module__] = str(file.resolve())
+    return files
+
+
+@contextmanager
+def new_measurement(files: Iterable[str], *excluded: str) -> Iterator["coverage.Coverage"]:
+    import coverage  # most commands that import this module measure nothing
+
+    patterns = [re.sub(r"[\[\]*]", "?", file) for file in files]
+    measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=patterns)
+    measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer", "no-sysmon"])
+    measurement.set_option("report:exclude_lines", [r"^\s*raise\b", *excluded])  # a step that raises is a violation
+    try:
+        yield measurement
+    finally:
+        measurement.get_data().close(force=True)  # an SQLite database in memory
+
+
+def options_for(words: str, bounds: Bounds | None) -> str:
+    """Return the options for a part of the source that the bounds lack."""
+    options = next((options for pattern, options in OPTIONS.items() if re.search(pattern, words.lower())), "")
+    if bounds is None:
+        return ""
+    lacking = []
+    for option in re.finditer(r"--(?P<name>[a-z-]+)(?: (?P<least>\d+))?", options):
+        least = int(option["least"] or 1)  # a flag counts as 0 or 1
+        if getattr(bounds, option["name"].replace("-", "_")) < least:
+            lacking.append(option.group())
+    return " ".join(lacking)

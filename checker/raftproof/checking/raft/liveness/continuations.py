@@ -1,0 +1,41 @@
+"""Properties that start their own runs from each explored state, and the bounds that those runs ignore.
+
+`Bounds.cut` and `Bounds.candidates` only keep the search for states small. Every report about one of these properties
+must say so, because a reader would otherwise take "holds" as a statement about links that stay broken.
+"""
+
+from collections.abc import Collection
+from typing import Any
+
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.common.wording import listed
+from raftspec import properties
+
+CONTINUING_PROPERTIES = (properties.LIVENESS.name, properties.RECOVERY.name)
+"""The first line of their explanations is a summary, and the other lines describe the run that is stuck."""
+
+
+def lifted_restrictions(bounds: Bounds, checked: Collection[str]) -> dict[str, Any] | None:
+    """Return the restrictions that some of the checked properties lift, as JSON values; None if there are none."""
+    names = [name for name in CONTINUING_PROPERTIES if name in checked]
+    lifted = [name for name in ("cut", "candidates") if getattr(bounds, name)]
+    return {"properties": names, "bounds": lifted} if names and lifted else None
+
+
+def lifting_text(bounds: Bounds, checked: Collection[str]) -> str:
+    """Return the lifted restrictions in words, or an empty text."""
+    lifted = lifted_restrictions(bounds, checked)
+    if lifted is None:
+        return ""
+    effects = {"cut": "the cut links heal", "candidates": "any server may campaign"}
+    options = listed([f"--{name}" for name in lifted["bounds"]])
+    text = (
+        f"For {listed(lifted['properties'])}, {listed([effects[name] for name in lifted['bounds']])}: "
+        f"the restrictions of {options} end when the cluster must recover."
+    )
+    if not bounds.cut:
+        return text
+    links = ",".join(f"s{one}-s{other}" for one, other in bounds.cut)
+    return (
+        f"{text} For links that stay cut, run:\nraftproof fault-tolerance --servers {bounds.all_servers} --cut {links}"
+    )

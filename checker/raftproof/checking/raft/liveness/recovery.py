@@ -1,0 +1,87 @@
+"""Recovery: while a fault lasts, a fully connected quorum soon commits writes again, and keeps committing.
+
+It is not enough that some order of timeouts commits a write. The real timers must bring such an order about, while
+the other servers may still interfere. `cluster` defines the model.
+"""
+
+from collections.abc import Collection, Hashable
+from functools import cached_property, partial
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.liveness.cluster import Servers
+from raftproof.checking.raft.liveness.failed_recovery import explain_failed_recovery
+from raftproof.checking.raft.liveness.survey import Measurement, RecoverySurvey, kind_of_state
+from raftproof.checking.raft.process import has_majorities, members_in, whole
+from raftproof.checking.raft.views import entries_committed
+from raftproof.model import Property, always
+from raftproof.proving.flexible_quorums import flexible_quorums
+from raftspec import properties
+
+RECOVERY = properties.RECOVERY.name
+
+RANDOM_FAULTS = 40
+"""Random faults for each kind of state."""
+
+RANDOM_FAULTS_WITH_CHANGES = 4
+"""Membership changes make about ten times as many kinds of state."""
+
+
+class RecoveryMonitor:
+    """Tries the first state of each kind, and accepts later states of a kind that has recovered."""
+
+    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
+        self._bounds = bounds
+        self._variant = variant
+        flexible = flexible_quorums(variant)
+        self._elects = flexible.elects if flexible else has_majorities
+        self._recovered: set[Hashable] = set()
+        self._failures: dict[tuple[Servers, core.Entries], Measurement] = {}
+
+    @cached_property
+    def survey(self) -> RecoverySurvey:
+        random_faults = RANDOM_FAULTS_WITH_CHANGES if self._bounds.changes else RANDOM_FAULTS
+        return RecoverySurvey(self._bounds.raft(self._variant), random_faults)
+
+    def _is_quorum(
+        self, servers: Servers, committed: core.Entries, group: Collection[int], down: frozenset[int]
+    ) -> bool:
+        """Decide as `has_live_quorum` does. A live server outside the group may still spread its pending change."""
+        logs = [whole(server.log) for server in servers if server.id not in down]
+        complete_logs = [log for log in logs if log[: len(committed)] == committed]
+        return all(self._elects(group, members_in(log, self._bounds)) for log in (committed, *complete_logs))
+
+    def recovers(self, servers: Servers, committed: core.Entries) -> bool:
+        if (servers, committed) in self._failures:
+            return False
+        kind = kind_of_state(servers), len(members_in(committed, self._bounds).all_voters)
+        if kind in self._recovered:
+            return True
+        if failure := self.survey.find_failure(servers, partial(self._is_quorum, servers, committed)):
+            self._failures[servers, committed] = failure
+            return False
+        self._recovered.add(kind)
+        return True
+
+    def explain(self, servers: Servers, committed: core.Entries) -> str | None:
+        """Return the fault and what the servers do under it, or None if they recover."""
+        if self.recovers(servers, committed):
+            return None
+        failure = self._failures[servers, committed]
+        fault = failure.trial.fault
+        groups = fault.connected_groups(len(servers))
+        quorum = max((group for group in groups if self._is_quorum(servers, committed, group, fault.down)), key=len)
+        return explain_failed_recovery(failure, quorum, self._bounds.raft(self._variant), self._bounds.raft())
+
+    def as_property(self) -> Property:
+        """Return the property. Check it without symmetry, because the draws depend on the order of the servers."""
+        return always(
+            RECOVERY,
+            self.recovers,
+            "cluster",
+            source=properties.RECOVERY.description,
+            view=lambda node: node.server,
+            ghost_view=entries_committed,
+            explain=self.explain,
+        )

@@ -1,0 +1,568 @@
+"""Run the implementation in the checker: the real server's `step` function, its disk and its state machine.
+
+The disk changes only by the step's Persist outputs, and a restarted server knows only its disk. So the checker also
+verifies that the core persists the right data in the right order.
+
+The state machine changes only by the outputs Apply and Restore. It is the list of all applied entries, and a snapshot
+stores this list. So every entry can be recovered from a snapshot, and properties can refer to complete logs.
+"""
+
+import dis
+from collections.abc import Iterable, Iterator
+from functools import cache, lru_cache
+from itertools import product
+from types import FunctionType, UnionType
+from typing import Any, get_args
+
+import msgspec
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, persisted
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
+from raftspec.quorum import majority
+
+
+class ModelNode(core.Value, frozen=True):
+    """A server, its disk, and the entries that its state machine has applied."""
+
+    server: core.ServerState
+    disk: core.DurableState
+    crash_after: int | None = None
+    """If set, the server crashes in its next step, after this many outputs. See `CrashWithin`."""
+    applied: core.Entries = ()
+    hears_leader: bool = False
+    """Whether the server has recently heard from a leader when it takes its next step. See `HearsLeader`."""
+
+
+class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
+    """The server crashes between two steps, and restarts from its disk with the `commit_index` that was saved.
+
+    A leader may also lose its last `lost_entries` entries. This models a driver that executes the other outputs of one
+    or more steps before their disk writes, where the rule `may_write_last` allows that.
+    """
+
+    commit_index: int = 0
+    lost_entries: int = 0
+
+
+class HearsLeader(core.Value, frozen=True, tag=True):
+    """The server takes its next step as if it had recently heard from a leader.
+
+    This can happen in any role, because an input may wait in a queue while the server's role changes.
+    """
+
+
+class CrashWithin(core.Value, frozen=True, tag=True):
+    """The server will crash in its next step, after the first `outputs` outputs."""
+
+    outputs: int
+
+
+class Lost(core.Value, frozen=True, tag=True):
+    """The last output of a step that ends at a crash point: the state that the server had in memory when it crashed."""
+
+    server: core.ServerState
+
+
+Request = core.ClientRequest | core.ReadRequest | core.TransferLeadership
+
+
+class ExtraRequest(core.Value, frozen=True, tag=True):
+    """A request that no bound counts, because the server must refuse it, forward it, or find it redundant.
+
+    The model judges the answer and then discards it, so these requests add no states. The input exists only in states
+    in which the answer is wrong, and its step outputs a `WrongAnswer` for the property Does as Requested.
+    """
+
+    request: Request
+
+
+class WrongAnswer(core.Value, frozen=True, tag=True):
+    """A mistake in the answer to an `ExtraRequest`. The text names no server, so symmetry need not rename it."""
+
+    fault: str
+
+
+NondeterministicChoice = CrashWithin | HearsLeader
+"""Inputs that the core never sees, because they only set a condition for the server's next step.
+
+They are separate steps because that next step may be a delivery, whose input is only a message and cannot carry them.
+"""
+
+ModelInput = core.Input | Crash | NondeterministicChoice | ExtraRequest
+
+NOT_OF_THE_CORE = Crash | NondeterministicChoice | ExtraRequest
+
+KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
+
+OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
+
+MAX_REFUSED = 8
+"""At most this many distinct writes, and reads, are offered to a server without a leader. Simulations have hundreds."""
+
+MAX_LOST = 16
+"""The maximum number of entries that one crash may lose. Only simulations have longer logs."""
+
+
+class RaftProcess:
+    """The behaviour of a server within the bounds.
+
+    This object stores no server state, so several servers can share it. It never handles a message that arrives over a
+    link in `cut`. That is only an optimisation, so the system's constraint must also forbid these deliveries.
+    """
+
+    def __init__(self, raft: Raft, bounds: Bounds, cut: Iterable[tuple[int, int]] = ()) -> None:
+        self._cut = {link for pair in cut for link in (pair, pair[::-1])}
+        self.raft = raft
+        self.bounds = bounds
+
+    def initial(self, pid: int) -> ModelNode:
+        server = self.raft.start(pid)
+        require_types(server, core.ServerState)
+        return ModelNode(server, core.DurableState())
+
+    def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
+        """Yield the possible timeouts, requests and crashes. The constraint limits how often they occur.
+
+        A driver can give any input in any role. An input that the server's role does not expect is executed here as a
+        trial, and is skipped if it has no effect.
+        """
+        yield from (input for input, is_expected in self._core_inputs(node) if is_expected or self._reacts(node, input))
+        yield from self._choices(node)
+        if node.crash_after is None and not node.hears_leader:  # these choices do not affect the answers
+            for request in extra_requests(self.raft, node.server, self.bounds):
+                if self._wrong_answers(node.server, request):
+                    yield ExtraRequest(request)
+
+    def _choices(self, node: ModelNode) -> Iterator[ModelInput]:
+        """Yield the events that happen to a server without being an input of the core."""
+        if self.bounds.crashes:
+            yield from self._crashes(node)
+        if self.bounds.pre_vote and not node.hears_leader:
+            yield HearsLeader()
+
+    def _wrong_answers(self, server: core.ServerState, request: Request) -> tuple[WrongAnswer, ...]:
+        """Execute an extra request, and return the mistakes in its answer."""
+        try:
+            answer = self.raft.step(server, request)
+            return tuple(map(WrongAnswer, answer_faults(server, request, answer, self.bounds)))
+        except MemoryError:
+            raise
+        except Exception as error:
+            if isinstance(error, core.MalformedInputError) and isinstance(request, core.TransferLeadership):
+                return ()  # the core's way to refuse a target
+            return (WrongAnswer(f"it raises {type(error).__name__}"),)
+
+    def ignored_inputs(self, node: ModelNode) -> list[core.Input]:
+        """Return the inputs that the method `inputs` skips because they have no effect on this node."""
+        return [
+            input for input, is_expected in self._core_inputs(node) if not (is_expected or self._reacts(node, input))
+        ]
+
+    def _core_inputs(self, node: ModelNode) -> Iterator[tuple[core.Input, bool]]:
+        """Yield each input within the bounds, and whether it is expected to have an effect."""
+        server = node.server
+        leads = server.role is core.Role.LEADER
+        if server.current_term < self.bounds.terms:
+            yield core.ElectionTimeout(), not leads
+        yield from ((timeout, leads) for timeout in self._heartbeat_timeouts(server))
+        if self.bounds.quorum_timeouts:
+            yield core.CheckQuorum(), leads
+        yield from self._requests_of_operator(server)
+        if self.bounds.forwarding or not has_other_leader(server):
+            yield from self._requests_of_clients(has_leader=leads or has_other_leader(server))
+        if self.bounds.compactions:  # up to any applied index, even a compacted one; `core_input` adds the content
+            for index in range(max(1, server.log.first_index - 2), server.commit_index + 1):
+                yield core.Compact(index, b""), index >= server.log.first_index
+
+    def _heartbeat_timeouts(self, server: core.ServerState) -> Iterator[core.HeartbeatTimeout]:
+        """Yield the heartbeat timeouts that a server may get.
+
+        If the leader is sending snapshots, a second timeout reports that they are still in flight. A leader also leaves
+        joint consensus on a heartbeat timeout, so a server in a joint configuration gets the timeout even if the bounds
+        allow no heartbeats.
+        """
+        if self.bounds.heartbeats or (self.bounds.joint and members_in(whole(server.log), self.bounds).outgoing):
+            yield core.HeartbeatTimeout()
+        awaiting = tuple(pid for pid, flow in enumerate(server.flow) if flow is core.Flow.SNAPSHOT)
+        if self.bounds.heartbeats and awaiting:
+            yield core.HeartbeatTimeout(awaiting)
+
+    def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
+        """Yield each membership change and leadership transfer, and whether it is expected to have an effect.
+
+        A forwarded change may reach the leader twice, and is then redundant the second time. So followers forward
+        changes only if the bounds set `redundant_changes`.
+        """
+        may_forward = self.bounds.forwarding and self.bounds.redundant_changes
+        if self.bounds.changes and (may_forward or not has_other_leader(server)):
+            yield from ((core.ClientRequest(None, change), False) for change in self._changes(server))
+        if self.bounds.transfers:
+            for target in sorted(self.raft.configuration(server).voters):
+                yield core.TransferLeadership(target), server.role is core.Role.LEADER and target != server.id
+
+    def _changes(self, server: core.ServerState) -> Iterator[core.Change | core.JointChange]:
+        bounds = self.bounds
+        if bounds.promotions_only:
+            members = members_in(whole(server.log), bounds).members
+            for spare in range(bounds.servers, bounds.all_servers):
+                yield core.Change(spare, core.Membership.VOTER if spare in members else core.Membership.LEARNER)
+            return
+        kinds = [kind for kind in KINDS_OF_CHANGE if bounds.learners or kind is not core.Membership.LEARNER]
+        if not bounds.replacements_only:
+            yield from (core.Change(member, kind) for member, kind in product(range(bounds.all_servers), kinds))
+        if bounds.joint:
+            yield from joint_changes_within(bounds)
+
+    def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
+        most = None if has_leader else MAX_REFUSED
+        for number in range(1, self.bounds.writes + 1)[:most]:
+            yield core.ClientRequest(command(number)), has_leader
+        for number in range(1, self.bounds.reads + 1)[:most]:
+            yield core.ReadRequest(number), has_leader
+
+    def _crashes(self, node: ModelNode) -> Iterator[ModelInput]:
+        saved_commits = range(node.disk.log.first_index, len(node.applied) + 1) if self.bounds.saved_commits else ()
+        for lost in (0, *self._possible_losses(node)):
+            yield from (Crash(commit_index, lost) for commit_index in (0, *saved_commits))
+        if self.bounds.crash_points and node.crash_after is None:
+            yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
+
+    def _possible_losses(self, node: ModelNode) -> Iterator[int]:
+        """Yield each number of entries at the end of the log that a crash may lose because they are still unwritten."""
+        for lost in range(1, min(len(node.disk.log.entries), MAX_LOST) + 1) if self.bounds.lost_entries else ():
+            if self.raft.may_write_last(without_last(node.disk, lost), node.server):
+                yield lost
+
+    def _disk_after_crash(self, node: ModelNode, lost_entries: int) -> core.DurableState:
+        """Return the disk without its last `lost_entries` entries, if the rule `may_write_last` allows that loss.
+
+        `_possible_losses` has already called the rule. It is called again because coverage is measured only in steps.
+        """
+        shorter = without_last(node.disk, lost_entries)
+        return shorter if self.bounds.lost_entries and self.raft.may_write_last(shorter, node.server) else node.disk
+
+    def _reacts(self, node: ModelNode, input: core.Input) -> bool:
+        """Return whether an input has an effect.
+
+        Appending a redundant membership change counts as an effect only if the bounds set `redundant_changes`.
+        """
+        try:
+            server, outputs = self.raft.step(node.server, core_input(node, input))
+            if isinstance(input, core.ClientRequest) and input.change and server.log != node.server.log:
+                members = members_in(whole(node.server.log), self.bounds)
+                is_redundant = members == changed(members, input.change) == server.log.entries[-1].configuration
+                return self.bounds.redundant_changes or not is_redundant
+        except Exception:  # `step` will raise it again, and the checker then reports a counterexample
+            return True
+        return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
+
+    def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
+        """Execute one step of the core and its outputs."""
+        match input:
+            case Deliver():
+                if (node.server.id, input.sender) in self._cut:
+                    return DEFER
+            case Crash(commit_index, lost_entries):
+                return self._restart(node.server.id, self._disk_after_crash(node, lost_entries), commit_index)
+            case CrashWithin(outputs):
+                return Step(replace(node, crash_after=outputs))
+            case HearsLeader():
+                return Step(replace(node, hears_leader=True))
+            case ExtraRequest(request):
+                return Step(node, (), self._wrong_answers(node.server, request))
+        server, done = self.raft.step(node.server, core_input(node, input))
+        if server is node.server and not done and node.crash_after is None:
+            return Step(node)  # keep `hears_leader`, so that ignoring a candidate changes nothing at all
+        require_types(server, core.ServerState)
+        for output in done:
+            require_types(output, OUTPUTS)
+        if node.crash_after is not None:
+            return self._crash_within(node, server, done)
+        after = ModelNode(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))
+        return Step(after, sends_of(done), done)
+
+    def _crash_within(
+        self, node: ModelNode, server: core.ServerState, outputs: tuple[core.Output, ...]
+    ) -> Step | Deferral:
+        """Execute only the first `node.crash_after` outputs of a step, and then crash and restart the server.
+
+        Return DEFER if an ordinary crash has the same result. A crash before the step is equivalent if the disk is
+        unchanged and nothing was sent or answered. A crash after the step is equivalent if all disk writes are done,
+        and the network could have lost the unsent messages.
+        """
+        done = outputs[: node.crash_after]
+        rest = outputs[node.crash_after :]
+        disk = disk_after(node.disk, done)
+        has_answered = any(isinstance(output, core.Apply | core.ReadReady) for output in done)
+        is_as_before = disk == node.disk and not sends_of(done) and not has_answered
+        may_lose = self.bounds.lossy or self.bounds.network is Network.DUPLICATING
+        is_as_after = disk == disk_after(node.disk, outputs) and (may_lose or not sends_of(rest))
+        if is_as_before or is_as_after:
+            return DEFER
+        restarted = self._restart(server.id, disk)
+        return Step(restarted.state, sends_of(done), (*done, Lost(server)))
+
+    def _restart(self, pid: int, disk: core.DurableState, commit_index: int = 0) -> Step:
+        """Load the snapshot, and apply the entries up to the commit index, as `raftimpl.node.driver.driver` does."""
+        server = self.raft.start(pid, disk)
+        require_types(server, core.ServerState)
+        server = replace(server, commit_index=max(server.commit_index, commit_index))
+        applied = whole(disk.log)[: max(server.commit_index, disk.log.snapshot.last_included_index)]
+        return Step(ModelNode(server, disk, applied=applied))
+
+
+@lru_cache(20_000)
+def require_types(value: Any, expected: Any) -> None:
+    """Raise TypeError unless a result of the core and all its fields have their declared types.
+
+    A rule that returns None by mistake is then reported with a counterexample, instead of crashing a property later.
+    """
+    if not isinstance(value, expected):
+        raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
+    if isinstance(value, core.Send) and isinstance(value.message, core.Message):
+        value = replace(value, message=without_own_fields(value.message))
+    try:
+        msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=type(value))
+    except msgspec.ValidationError as error:
+        raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
+    except TypeError:
+        pass  # user-defined rules may add fields of any type
+
+
+def without_own_fields(message: Any) -> Any:
+    """Return a message without its custom fields. User-defined rules may send subclasses of the core's messages."""
+    if type(message).__module__ == core.__name__:
+        return message
+    base: Any = next(each for each in type(message).__mro__ if each.__module__ == core.__name__)
+    return base(*(getattr(message, name) for name in base.__struct_fields__))
+
+
+def has_fixed_members(variant: type[Raft]) -> bool:
+    """Return whether the rules opt out of membership changes, by defining `configuration_after` as `return None`.
+
+    This function inspects the method's bytecode instead of calling the method. A call could not distinguish rules that
+    opt out from rules that refuse every change by mistake, which is a liveness bug that must be reported.
+    """
+
+    def instructions(function: Any) -> list[tuple[str, Any]]:
+        return [(each.opname, each.argval) for each in dis.get_instructions(function)]
+
+    rule = variant.configuration_after
+    return isinstance(rule, FunctionType) and instructions(rule) == instructions(lambda: None)
+
+
+def at_rest(node: ModelNode) -> ModelNode:
+    """Return the node without the choices that `CrashWithin` and `HearsLeader` have made for its next step."""
+    return ModelNode(node.server, node.disk, applied=node.applied)
+
+
+def has_other_leader(server: core.ServerState) -> bool:
+    return server.leader_id is not None and server.role is not core.Role.LEADER
+
+
+def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
+    """Return the last configuration in a whole log, or else the initial one, without using the rules under test."""
+    for entry in reversed(entries):
+        if entry.configuration:
+            return entry.configuration
+    return core.Configuration(frozenset(range(bounds.servers)))
+
+
+def has_majorities(servers: Iterable[int | None], members: core.Configuration) -> bool:
+    """Return whether `servers` include a majority of each set of voters, without using the rules under test."""
+    agreeing = set(servers)
+    return all(
+        len(agreeing & voters) >= majority(len(voters)) for voters in (members.voters, members.outgoing) if voters
+    )
+
+
+def joint_changes_within(bounds: Bounds) -> Iterable[core.JointChange]:
+    if not bounds.replacements_only:
+        return joint_changes(bounds.all_servers)
+    pairs = product(range(bounds.servers, bounds.all_servers), range(bounds.servers))
+    return (core.JointChange(added=frozenset({spare}), removed=frozenset({voter})) for spare, voter in pairs)
+
+
+@cache
+def joint_changes(servers: int) -> tuple[core.JointChange, ...]:
+    """Return all requests that add or remove at least two of these servers."""
+    changes = (
+        core.JointChange(*(frozenset(pid for pid, kind in enumerate(kinds) if kind == wanted) for wanted in "+-"))
+        for kinds in product("+-=", repeat=servers)
+    )
+    return tuple(change for change in changes if len(change.added | change.removed) >= 2)
+
+
+def changed(members: core.Configuration, change: core.Change | core.JointChange) -> core.Configuration:
+    """Return the configuration that a change requests. A server can only move from learner to voter to removed."""
+    if isinstance(change, core.JointChange):
+        new = (members.voters | change.added) - change.removed - members.removed
+        return core.Configuration(new, members.learners - new, members.removed, outgoing=members.voters)
+
+    def with_server(servers: frozenset[int], kind: core.Membership) -> frozenset[int]:
+        return servers | {change.server} if change.to is kind else servers
+
+    removed = with_server(members.removed, core.Membership.REMOVED)
+    voters = with_server(members.voters, core.Membership.VOTER) - removed
+    learners = with_server(members.learners, core.Membership.LEARNER) - removed - voters
+    return core.Configuration(voters, learners, removed)
+
+
+def extra_requests(raft: Raft, server: core.ServerState, bounds: Bounds) -> Iterator[Request]:
+    """Yield the requests to try as an `ExtraRequest`, for each kind of request that the bounds allow."""
+    leads = server.role is core.Role.LEADER
+    if bounds.writes and not leads:
+        yield core.ClientRequest(command(bounds.writes + 1))
+    # The remaining servers get ordinary reads only, because a wrong answer to an extra read would end the search
+    # before it could show a stale read.
+    if bounds.reads and has_other_leader(server) and not bounds.forwarding:
+        yield core.ReadRequest(bounds.reads + 1)
+    if bounds.transfers:
+        successors = raft.configuration(server).voters - {server.id} if leads else ()
+        targets = range(bounds.all_servers + 1)  # the last id belongs to no server
+        yield from (core.TransferLeadership(target) for target in targets if target not in successors)
+    if bounds.changes:
+        # A real driver sends a command with every change, such as the server's address.
+        yield from (core.ClientRequest(b"address", change) for change in extra_changes(server, bounds))
+
+
+def extra_changes(server: core.ServerState, bounds: Bounds) -> list[core.Change | core.JointChange]:
+    """Return the membership changes to try as an `ExtraRequest`.
+
+    A leader gets the changes that are redundant or impossible. Any other server gets one change of each kind.
+    """
+    if server.role is not core.Role.LEADER:
+        return [core.Change(server.id, kind) for kind in KINDS_OF_CHANGE]
+    members = members_in(whole(server.log), bounds)
+    changes: list[core.Change | core.JointChange] = [
+        core.Change(member, kind) for member, kind in product(range(bounds.all_servers + 1), KINDS_OF_CHANGE)
+    ]
+    if bounds.joint:
+        changes.append(core.JointChange(added=frozenset(), removed=members.voters))
+        changes.append(core.JointChange(added=members.removed, removed=frozenset()))
+    return [change for change in changes if why_impossible(members, change) or changed(members, change) == members]
+
+
+def why_impossible(members: core.Configuration, change: core.Change | core.JointChange) -> str | None:
+    """Return why a leader must always refuse a change, or None if the change can be valid.
+
+    A change that merely comes too early is not judged here. The refinement check reports it as a deviation, and the
+    checker then searches for the harm that it does.
+    """
+    if isinstance(change, core.JointChange):
+        revives = bool(change.added & members.removed)
+    elif change.to is core.Membership.REMOVED and change.server not in members.members | members.removed:
+        return "removes a server that never joined"
+    else:
+        revives = change.to is not core.Membership.REMOVED and change.server in members.removed
+    if revives:
+        return "adds a removed server again"
+    return None if changed(members, change).voters else "leaves no voter"
+
+
+def answer_faults(before: core.ServerState, request: Request, answer: core.Step, bounds: Bounds) -> Iterator[str]:
+    """Yield the mistakes in the answer to an extra request, without using the rules under test."""
+    after = answer.state
+    is_change = isinstance(request, core.ClientRequest) and before.role is core.Role.LEADER
+    if is_change and after.log != before.log:
+        yield from accepted_change_faults(before, request, after, bounds)
+        return
+    for field in ("current_term", "voted_for", "log", "role", "commit_index", "match_index"):
+        if getattr(after, field) != getattr(before, field):
+            yield f"it changes its {field} for a request that it must refuse"
+    for _, message in sends_of(answer.outputs):
+        if isinstance(message, core.TimeoutNow):
+            yield "it starts a leadership transfer that it must refuse"
+        if isinstance(message, core.ClientMessage) and core.RefuseNoLeader() in answer.outputs:
+            yield "it refuses a request that it also forwards"
+        if isinstance(message, core.ForwardedRequest) and request != core.ClientRequest(
+            message.command, message.change
+        ):
+            yield "it forwards a different request"
+    if isinstance(request, core.ReadRequest) and core.ReadReady(request.request_id) in answer.outputs:
+        yield "it answers a read without asking a leader"
+
+
+def accepted_change_faults(
+    before: core.ServerState, request: Any, after: core.ServerState, bounds: Bounds
+) -> Iterator[str]:
+    """Yield the mistakes of a leader that has appended an entry for a redundant or impossible change.
+
+    A leader may append a redundant change, but only as an entry that repeats the current members.
+    """
+    members = members_in(whole(before.log), bounds)
+    if reason := why_impossible(members, request.change):
+        yield f"it accepts a change that {reason}"
+    elif whole(after.log) != (*whole(before.log), core.Entry(before.current_term, request.command, members)):
+        yield "the change was already made, but it does not append the command with the current members"
+    progress = enumerate(zip(before.match_index, after.match_index, strict=False))
+    if any(old != new for server, (old, new) in progress if server != before.id):
+        yield "it changes a follower's match_index without an acknowledgement"
+
+
+def is_delivery(input: ModelInput | Deliver, message: type | UnionType) -> bool:
+    return isinstance(input, Deliver) and isinstance(input.message, message)
+
+
+DECODER: msgspec.msgpack.Decoder[core.Entries] = msgspec.msgpack.Decoder(core.Entries)
+
+
+ENCODER = msgspec.msgpack.Encoder(order="deterministic")
+
+
+def saved(entries: core.Entries) -> bytes:
+    """Return the content of a snapshot of a state machine that has applied these entries."""
+    return ENCODER.encode(entries)
+
+
+@lru_cache(2_000)
+def entries_in(content: bytes) -> core.Entries:
+    """Return the entries in a snapshot with this content; none if it is empty."""
+    return DECODER.decode(content) if content else ()
+
+
+def whole(log: core.Log) -> core.Entries:
+    """Return all entries from index 1 on, including those that a snapshot replaced."""
+    return entries_in(log.snapshot.content) + log.entries if log.snapshot.content else log.entries
+
+
+def core_input(node: ModelNode, input: core.Input | Deliver) -> core.Input:
+    """Convert an input of the model for the core. A compaction gets a snapshot of the server's state machine."""
+    if isinstance(input, Deliver):
+        return core.Receive(input.sender, input.message, node.hears_leader)  # type: ignore[arg-type]
+    if isinstance(input, core.Compact):
+        return core.Compact(input.last_included_index, saved(node.applied[: input.last_included_index]))
+    return input
+
+
+def command(number: int) -> bytes:
+    """Return the command of the client's write with this number, from 1."""
+    return b"w%d" % number
+
+
+def disk_after(disk: core.DurableState, outputs: tuple[core.Output, ...]) -> core.DurableState:
+    for output in outputs:
+        if isinstance(output, core.Persist):
+            disk = persisted(disk, output)
+    return disk
+
+
+def without_last(disk: core.DurableState, entries: int) -> core.DurableState:
+    return replace(disk, log=disk.log.up_to(disk.log.last_index - entries)) if entries else disk
+
+
+def applied_after(applied: core.Entries, outputs: Iterable[object]) -> core.Entries:
+    """Return the state machine after it has consumed outputs in their order."""
+    for output in outputs:
+        if isinstance(output, core.Apply):
+            applied = (*applied, output.entry)
+        elif isinstance(output, core.Restore):
+            applied = entries_in(output.snapshot.content)
+    return applied
+
+
+def sends_of(outputs: tuple[core.Output, ...]) -> tuple[Send, ...]:
+    return tuple(Send(output.to, output.message) for output in outputs if isinstance(output, core.Send))

@@ -1,0 +1,114 @@
+"""The properties that the model checker checks for Raft. `raftspec.properties` names and defines them.
+
+- `invariants`: predicates on the cluster and its history, such as Election Safety.
+- `refinement`: every step is a sequence of actions of the specification.
+- `contract`: the outputs of every step are those that the driver needs.
+- `derived_state`: a server derives the same configuration from its log as it would after a restart.
+- `reachability`: situations that a check must reach.
+
+The properties that are checked only on request are in `raftproof.checking.raft.liveness`.
+"""
+
+from raftimpl.core.raft import Raft
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.liveness.recovery import RecoveryMonitor
+from raftproof.checking.raft.liveness.synchrony import liveness_property
+from raftproof.checking.raft.properties.contract import contract_properties
+from raftproof.checking.raft.properties.derived_state import derived_state_property
+from raftproof.checking.raft.properties.invariants import (
+    CORE_INVARIANTS,
+    STATE_INVARIANTS,
+    acknowledged_writes_are_never_lost,
+)
+from raftproof.checking.raft.properties.reachability import REACHABILITY, reachability_of_changes
+from raftproof.checking.raft.properties.refinement import refines
+from raftproof.common.errors import known_name
+from raftproof.model import Property
+from raftproof.proving.flexible_quorums import flexible_quorums
+from raftspec import properties
+
+DEFAULT = Bounds()
+
+ABOUT_MAJORITIES = {
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name,
+    properties.REFINES_THE_SPECIFICATION.name,
+    properties.NO_DISRUPTIVE_ELECTION.name,
+}
+"""These count majorities themselves, so they would object to other quorums that are safe."""
+
+
+def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple[Property, ...]:
+    """Return the safety properties of a Raft cluster.
+
+    The properties check three things: Raft keeps its guarantees to users, the implementation refines the
+    specification, and each step produces the right outputs, such as disk writes and messages.
+
+    Args:
+        bounds: The bounds of the check. Some properties depend on them, for example on the number of servers.
+        variant: The class that the servers run: `Raft` or a subclass. If the class defines flexible quorums, the
+            properties use those quorums instead of majorities. Derived State Follows the Log has to call the rules, so
+            that property is included only if you pass this argument.
+
+    Returns:
+        The properties, in order of importance. If a step violates several properties, the checker reports the
+        most important one.
+
+    Examples:
+        >>> [each.name for each in safety(Bounds(servers=5))][:3]
+        ['Election Safety', 'Log Matching', 'Leader Completeness']
+    """
+    quorums = flexible_quorums(variant or Raft)
+    every = (
+        *STATE_INVARIANTS,
+        *CORE_INVARIANTS,
+        acknowledged_writes_are_never_lost(bounds, quorums),
+        refines(bounds.servers, bounds.spares, quorums),
+        *contract_properties(bounds),
+        *([derived_state_property(bounds, variant)] if variant else []),
+    )
+    return tuple(each for each in every if not (bounds.has_own_quorums and each.name in ABOUT_MAJORITIES))
+
+
+def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
+    """Return the properties that need a run from every state. They suit only small bounds.
+
+    In those runs, the links of `bounds.cut` heal and any server may campaign: see `continuations`.
+    """
+    recovery = RecoveryMonitor(bounds, variant).as_property()
+    return liveness_property(bounds, variant), recovery
+
+
+def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return a safety property, or one that is checked only on request. Raises UsageError."""
+    known = {checked.name: checked for checked in (*safety(bounds, variant), *on_request(bounds, variant))}
+    return known[known_name("property", name, known)]
+
+
+SAFETY = safety(DEFAULT, Raft)
+"""The safety properties of a cluster within the default bounds."""
+
+
+def raft_properties(bounds: Bounds, variant: type[Raft] | None = None) -> tuple[Property, ...]:
+    """Return the safety and reachability properties to check for a Raft cluster.
+
+    A reachability property confirms that the check covers a particular situation, such as a server restarting after
+    it has voted. The result includes such a property only if the bounds allow that situation.
+
+    Args:
+        bounds: The bounds of the check.
+        variant: The class that the servers run: `Raft` or a subclass. See `safety`.
+
+    Returns:
+        The properties that `safety` returns, followed by the reachability properties. If the bounds allow no reads, the
+        property "Linearizable Reads" is omitted, because nothing could violate it.
+
+    Examples:
+        >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]
+        >>> "A server restarts after a vote" in names, "Linearizable Reads" in names
+        (True, False)
+    """
+    checked = [
+        each for each in safety(bounds, variant) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name
+    ]
+    situations = (*REACHABILITY, *reachability_of_changes(bounds.servers))
+    return (*checked, *(each.property for each in situations if each.possible(bounds)))

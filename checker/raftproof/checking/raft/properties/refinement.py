@@ -1,0 +1,363 @@
+"""Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
+
+A step is recorded as in a trace (`raftimpl.trace`), and explained like a step of any other implementation
+(`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.checking.raft.properties.reads` validates the rounds
+of heartbeats that confirm them.
+
+Each step is validated alone, for one server. That is enough: the guard and the effect of an action of server n depend
+only on the state of server n and on sent messages, never on the absence of a message (except that a new message has a
+new number). A received message was sent in an earlier step, which was validated too.
+
+The specification's term, vote and log are the values in the server's memory. A crash is the action Restart, which keeps
+them, while the implementation restarts from its disk. This reveals data that was not persisted. The action LoseEntries
+precedes Restart only if the rule `may_write_last` has allowed the crash to lose entries.
+"""
+
+from collections.abc import Iterator
+from functools import cache, lru_cache
+from typing import Any, NamedTuple
+
+import msgspec
+
+from raftimpl import trace
+from raftimpl.core import types as core
+from raftproof.checking.engine import Counterexample
+from raftproof.checking.raft.process import (
+    Crash,
+    Lost,
+    ModelInput,
+    ModelNode,
+    NondeterministicChoice,
+    entries_in,
+    whole,
+)
+from raftproof.checking.raft.properties.reads import ReadValidator, involves_reads
+from raftproof.checking.raft.symmetry import permute_message, permute_server
+from raftproof.common.errors import ModelError
+from raftproof.model import Deliver, Property, Step, always_step
+from raftproof.oracle.actions import ActionEvaluator, StepViolation
+from raftproof.oracle.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, SpecServer
+from raftproof.oracle.steps import TraceConfiguration, TraceState, TraceStep
+from raftproof.proving.flexible_quorums import FlexibleQuorums
+from raftspec import properties
+
+NAME = properties.REFINES_THE_SPECIFICATION.name
+
+REMEMBERED = 100_000
+"""Maximum number of cached verdicts."""
+
+LEADER = core.Role.LEADER
+CANDIDATE = core.Role.CANDIDATE
+
+RESPONSES = core.PreVoteResponse | core.RequestVoteResponse | core.AppendEntriesResponse
+"""The messages whose receiver matters to the specification. The cache of verdicts ignores all other receivers."""
+
+
+class Observed(NamedTuple):
+    """A step as others can observe it: a server before and after, the received message, and the sent ones."""
+
+    before: core.ServerState
+    received: core.Receive | None
+    after: core.ServerState
+    sends: tuple[core.Send, ...]
+    restarted: core.ServerState | None
+    """The server after a crash at the end of the step, or None."""
+    voters: frozenset[int] = frozenset()
+    """The voters of the first configuration."""
+    lost_entries: int = 0
+    """The number of entries at the end of the log that the server had not yet written when it crashed."""
+
+
+def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Observed:
+    """Return the observable part of a step in the model.
+
+    If the server crashes within the step, the result depends on how far it got. If it had sent a message or finished
+    its disk writes, the whole step is observable. Otherwise only the changes that reached the disk are observable.
+    """
+    after: ModelNode = step.state  # type: ignore[assignment]
+    sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
+    if isinstance(input, Crash):
+        return Observed(before.server, None, before.server, (), after.server, lost_entries=input.lost_entries)
+    received = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else None  # type: ignore[arg-type]
+    if before.crash_after is None or isinstance(input, NondeterministicChoice):
+        return Observed(before.server, received, after.server, sends, None)
+    *done, lost = step.outputs
+    assert isinstance(lost, Lost)
+    known = trace.known_at_crash_point(before.server, lost.server, after.disk, done)  # type: ignore[arg-type]
+    return Observed(before.server, received if known is lost.server else None, known, sends, after.server)
+
+
+@lru_cache(REMEMBERED)
+def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
+    """Return a server with only the fields that the specification has, and with its snapshot expanded into entries.
+
+    A leader's match_index is padded to the length `servers`, so that it also covers servers that have not joined yet.
+    """
+    leads = server.role is LEADER
+    match_index = server.match_index + (0,) * (servers - len(server.match_index))
+    return core.ServerState(
+        server.id,
+        server.current_term,
+        server.voted_for,
+        core.EMPTY_LOG.extended(whole(server.log)),
+        role=server.role,
+        commit_index=server.commit_index,
+        votes_granted=server.votes_granted if server.role is CANDIDATE else frozenset(),
+        match_index=tuple([0 if p == server.id else i for p, i in enumerate(match_index)]) if leads else (),
+    )
+
+
+class Refinement:
+    """Validates steps against the specification, for a cluster of `servers` initial voters and `spares` spares."""
+
+    def __init__(self, servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> None:
+        self._names = [f"s{server}" for server in range(servers + spares)]
+        self._voters = frozenset(range(servers))
+        self._quorums = quorums
+        self._actions = ActionEvaluator(when_appended=True, quorums=quorums.constants if quorums else None)
+        for name in self._names:
+            self._actions.add_server(name)
+        self._known: dict[Observed, bool] = {}
+
+    def holds(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
+        """Return whether a step is a sequence of actions of the specification.
+
+        Servers are interchangeable, so the server is always renamed to 0, and the sender of its message to 1. Many
+        steps then look the same, and are validated only once.
+        """
+        if self._violation_of_reads(before, input, step):
+            return False
+        stays = step.state.server is before.server  # type: ignore[attr-defined]
+        if stays and all(is_refusal(sent.message, before.server) for sent in step.sends):
+            return True
+        key = self._renamed(observed(before, input, step))
+        if key.before == key.after and not key.restarted and all(is_refusal(s.message, key.after) for s in key.sends):
+            return True
+        if key not in self._known:
+            if len(self._known) >= REMEMBERED:
+                self._known.clear()
+            self._known[key] = self._validate(key) is None
+        return self._known[key]
+
+    def violation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> StepViolation | None:
+        """Return how a step violates the specification; None if it is allowed."""
+        violation = self._validate(self._visible(observed(before, input, step)))
+        return violation or self._violation_of_reads(before, input, step)
+
+    def _violation_of_reads(self, before: ModelNode, input: Any, step: Any) -> StepViolation | None:
+        """Return how a step's handling of reads violates the specification, or None.
+
+        Steps with a crash are skipped, because a crash discards all reads. Nothing is missed if a crash interrupts a
+        step, because the checker also validates the same step without the crash.
+        """
+        if before.crash_after is not None or isinstance(input, Crash):
+            return None
+        of_core = core.Step(step.state.server, step.outputs)
+        if involves_reads(before.server, of_core):
+            given = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else input  # type: ignore[arg-type]
+            try:
+                ReadValidator(core.Configuration(self._voters), before.server, given, of_core, self._quorums).validate()
+            except StepViolation as violation:
+                return violation
+        return None
+
+    def actions(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> list[str]:
+        """Return the distinct names of the actions that a step consists of, or [] if the step is not allowed."""
+        try:
+            return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
+        except StepViolation:
+            return []
+
+    def _visible(self, step: Observed) -> Observed:
+        restarted = step.restarted and visible(step.restarted)
+        return step._replace(
+            before=visible(step.before), after=visible(step.after), restarted=restarted, voters=self._voters
+        )
+
+    def explanation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> str | None:
+        """Return the violation in words; None if the step is allowed."""
+        violation = self.violation(before, input, step)
+        return str(violation) if violation else None
+
+    def _renamed(self, step: Observed) -> Observed:
+        """Return the step with the server renamed to 0, and the sender of its message to 1."""
+        n = step.before.id
+        received = step.received
+        order = [n, *([received.sender] if received else [])]
+        order += [p for p in range(len(self._names)) if p not in order]
+        names = tuple([order.index(p) for p in range(len(order))])
+
+        def renamed(server: core.ServerState) -> core.ServerState:
+            if server.match_index and len(server.match_index) > len(names):
+                raise ModelError(
+                    f"{NAME!r} is checked for {len(names)} servers; a leader has {len(server.match_index)}"
+                )
+            return permute_server(visible(server, len(names)), names)
+
+        before = renamed(step.before)
+        sends = ((names[s.to] if isinstance(s.message, RESPONSES) else 0, s.message) for s in step.sends)
+        voters = frozenset([names[server] for server in self._voters])
+        return Observed(
+            before,
+            core.Receive(1, permute_message(received.message, names)) if received else None,
+            before if step.after is step.before else renamed(step.after),
+            tuple(core.Send(to, permute_message(message, names)) for to, message in dict.fromkeys(sends)),
+            renamed(step.restarted) if step.restarted else None,
+            voters,
+            step.lost_entries,
+        )
+
+    def _validate(self, step: Observed) -> StepViolation | None:
+        try:
+            self._explain(step)
+        except StepViolation as violation:
+            return violation
+        return None
+
+    def _explain(self, observed: Observed) -> list[str]:
+        """Replay a step as actions of the specification, and return their names. Raises StepViolation if that fails."""
+        before, received, after, sends, restarted, voters, lost_entries = observed
+        name = self._names[before.id]
+        first = members_of(core.Configuration(voters))
+        sequence = ActionSequence(self._actions, name, self._server(before, first))
+        step = msgspec.convert(trace.step_record(self._names, before, received, after, sends), TraceStep)
+        self._actions.reached.clear()
+        if received:
+            self._actions.reached.add(received.message.term)
+        if restarted:
+            self._actions.reached.add(after.current_term)  # the election that it started may be lost with the crash
+        carried = carried_by(received.message).entries if received else ()
+        content = content_of(step.message, SpecServer(log=log_of(carried))) if step.message else None
+        infer_actions(sequence, step, content, log_of(after.log.entries))
+        require_equal(sequence, step.state, log_of(after.log.entries))
+        for violation in unexplained_counts(sequence, step.state, dict(named_matches(before, self._names))):
+            raise violation
+        for message in step.sends:
+            check_sent(sequence, message)
+        check_commands(before, received, after, sends)
+        if lost_entries:
+            sequence.lose_entries(after.log.last_index - lost_entries)
+        if restarted:
+            sequence.restart(restarted.commit_index, 0, first)
+            state = msgspec.convert(trace.state_record(self._names, restarted), TraceState)
+            require_equal(sequence, state, log_of(restarted.log.entries))
+        return sequence.taken
+
+    def _server(self, state: core.ServerState, first: TraceConfiguration) -> SpecServer:
+        """Return the server as the specification's actions see it; `first` is the first configuration."""
+        server = SpecServer(
+            current_term=state.current_term,
+            voted_for=None if state.voted_for is None else self._names[state.voted_for],
+            log=log_of(state.log.entries),
+            candidate=state.role is CANDIDATE,
+            leader=state.role is LEADER,
+            commit_index=state.commit_index,
+            votes_granted=frozenset([self._names[server] for server in state.votes_granted]),
+            match_index=tuple(named_matches(state, self._names)),
+            configuration=first,
+            configurations=(AppliedConfiguration(0, first),),
+        )
+        return self._actions.configured(server)
+
+
+def is_refusal(message: Any, sender: core.ServerState) -> bool:
+    """Return whether a message refuses a request, and carries its sender's current term.
+
+    Such a message needs no action of the specification, because a server may refuse any request at any time.
+    """
+    if message.term != sender.current_term:
+        return False
+    match message:
+        case core.PreVoteResponse(vote_granted=granted) | core.RequestVoteResponse(vote_granted=granted):
+            return not granted
+        case core.AppendEntriesResponse(success=granted):
+            return not granted
+    return False
+
+
+def named_matches(state: core.ServerState, names: list[str]) -> Iterator[tuple[str, int]]:
+    """Yield the name and the match index of every other server whose match index is above 0."""
+    return ((names[p], index) for p, index in enumerate(state.match_index) if index and p != state.id)
+
+
+@lru_cache(10_000)
+def log_of(entries: core.Entries) -> SpecLog:
+    """Convert entries to a log of the specification, which keeps only their terms and configurations."""
+    return SpecLog().followed_by(
+        LogEntry(entry.term, members_of(entry.configuration) if entry.configuration else None) for entry in entries
+    )
+
+
+def members_of(configuration: core.Configuration) -> TraceConfiguration:
+    """Convert a configuration to the form used in traces, with server names in place of ids."""
+    voters = frozenset([f"s{server}" for server in configuration.voters])
+    learners = frozenset([f"s{server}" for server in configuration.learners])
+    outgoing = frozenset([f"s{server}" for server in configuration.outgoing or ()])
+    return TraceConfiguration(voters, outgoing, learners)
+
+
+class Carried(NamedTuple):
+    """The entries in a message, and the index before the first of them."""
+
+    prev: int = 0
+    entries: core.Entries = ()
+
+
+def carried_by(message: core.Message) -> Carried:
+    if isinstance(message, core.InstallSnapshot):
+        return Carried(0, entries_in(message.snapshot.content))
+    if isinstance(message, core.AppendEntries):
+        return Carried(message.prev_log_index, message.entries)
+    return Carried()
+
+
+def check_commands(
+    before: core.ServerState, received: core.Receive | None, after: core.ServerState, sends: tuple[core.Send, ...]
+) -> None:
+    """Raise StepViolation if a step alters the command of an entry. The actions cannot tell, as they ignore commands.
+
+    Each entry in the new log must come from the old log or from the received message, unless the server has appended it
+    as a leader. Each entry that the server sends must be in its log.
+    """
+    known = before.log.entries
+    log = after.log.entries
+    leads = after.role is LEADER or (before.role is LEADER and before.current_term == after.current_term)
+    prev, entries = carried_by(received.message) if received else Carried()
+    given = dict(enumerate(entries, prev + 1))
+    for index, entry in enumerate(log, 1):
+        is_kept = index <= len(known) and known[index - 1] == entry
+        # Without entries in the message, the actions have allowed a longer log only if the server has led in between.
+        is_appended = index > len(known) and (leads or not given)
+        if not (is_kept or is_appended or given.get(index) == entry):
+            raise StepViolation(
+                "HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command"
+            )
+    for sent in sends:
+        prev, entries = carried_by(sent.message)
+        if log[prev : prev + len(entries)] != entries:
+            raise StepViolation("AppendEntries", "it sends entries whose commands differ from those in its log")
+
+
+def violated_action(found: Counterexample) -> str | None:
+    """Return the name of the action that a behaviour's last step violates; None if the step is allowed."""
+    pid, input, _ = found.events[-1]
+    step = found.steps[-1]
+    states = found.states[found.length - 1].processes
+    before: ModelNode = states[pid]  # type: ignore[assignment]
+    violation = refinement(len(states)).violation(before, input, step) if step else None  # type: ignore[arg-type]
+    return violation.action if violation else None
+
+
+@cache
+def refinement(servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> Refinement:
+    return Refinement(servers, spares, quorums)
+
+
+def refines(servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> Property:
+    """Return the property that every step of a cluster is a sequence of specified actions."""
+    checker = refinement(servers, spares, quorums)
+    source = properties.REFINES_THE_SPECIFICATION.description
+    return always_step(NAME, checker.holds, source=source, symmetric=True, explain=checker.explanation)

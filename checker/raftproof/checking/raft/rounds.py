@@ -1,0 +1,179 @@
+"""Drives the model of a cluster in *rounds*: one input, and the messages that follow within a group of servers.
+
+Messages to other servers are not delivered, as in a network partition. An event that the rules or the bounds make
+impossible is skipped, so the same rounds can be given to any rules.
+"""
+
+from collections import deque
+from collections.abc import Callable, Collection, Iterable
+from itertools import takewhile
+from types import UnionType
+from typing import Any
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftproof.checking.engine import Event
+from raftproof.checking.engine.behaviour import Execution, TakenEvent
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.process import command
+from raftproof.common.randomness import Rng
+from raftproof.model import Envelope
+from raftproof.model.networks import QueuesNetwork
+from raftproof.model.properties import RAISED
+from raftspec.quorum import majority
+
+Group = Collection[int]
+
+MAX_DELIVERIES = 200
+"""Messages in one round. Wrong rules may answer each other without end."""
+
+MAX_TIMEOUTS = 10
+"""Election timeouts that a server may let pass before it campaigns, as with leader priorities."""
+
+VOTING = core.VoteRequest | core.VoteResponse | core.TimeoutNow
+
+
+class Rounds:
+    """One behaviour. In all methods, `among` are the servers that get messages; without any, none is delivered."""
+
+    def __init__(self, semantics: Semantics, bounds: Bounds) -> None:
+        self.bounds = bounds
+        self.execution = Execution(semantics)
+        self.events: list[Event] = []
+        self.sent: dict[Envelope, None] = {}
+        """All messages so far, in the order of their first sending."""
+
+    def server(self, pid: int) -> core.ServerState:
+        node: Any = self.execution.processes[pid]
+        return node.server  # type: ignore[no-any-return]
+
+    def messages(self, kind: type, sender: int, to: int) -> list[Envelope]:
+        """Return the messages of a type that were sent on a link, the oldest first."""
+        return [each for each in self.sent if each.link == (to, sender) and isinstance(each.message, kind)]
+
+    def take(self, event: Event) -> TakenEvent | None:
+        """Take one event; return None if it is impossible. One that raises is not a part of the behaviour."""
+        taken = self.execution.take(event)
+        if taken and taken.move.error is None:
+            self.events.append(event)
+            self.sent.update(dict.fromkeys(taken.move.envelopes))
+        return taken
+
+    def give(
+        self,
+        pid: int,
+        input: Any,
+        among: Group = (),
+        only: type | UnionType = core.Message,
+        until: Callable[[], bool] = lambda: False,
+    ) -> bool:
+        """Give an input, and deliver the messages of the types `only` in order. Return whether it has sent any."""
+        taken = self.take(Event(pid, input))
+        first = taken.move.envelopes if taken else ()
+        queue = deque(first)
+        for _ in range(MAX_DELIVERIES):
+            if not queue or until():
+                break
+            envelope = queue.popleft()
+            arrives = envelope.to in among and isinstance(envelope.message, only)
+            self._lose_earlier(envelope)
+            if taken := self.take(Event.delivery(envelope, lost=not arrives)):
+                queue += taken.move.envelopes
+        return bool(first)
+
+    def _lose_earlier(self, envelope: Envelope) -> None:
+        """On a FIFO network, the messages that were left behind would block the link."""
+        network = self.execution.network
+        if isinstance(network, QueuesNetwork):
+            for message in takewhile(lambda each: each != envelope.message, network.get(envelope.link, ())):
+                self.take(Event.delivery(envelope._replace(message=message), lost=True))
+
+    def deliver(self, envelopes: Iterable[Envelope], among: Group = ()) -> None:
+        """Deliver messages that were sent earlier, each in a round of its own."""
+        for envelope in list(envelopes):
+            self.give(envelope.to, Event.delivery(envelope).input, among)
+
+    def campaign(self, pid: int, among: Group = (), only: type | UnionType = VOTING) -> None:
+        """Let a server ask for votes. A leader steps down first. If it wins, its first entry is not delivered yet."""
+        self.give(pid, core.CheckQuorum())
+        for _ in range(MAX_TIMEOUTS):
+            if self.give(pid, core.ElectionTimeout(), among, only):
+                return
+
+    def elect(self, pid: int, among: Group) -> None:
+        self.campaign(pid, among, core.Message)
+
+    def heartbeat(self, pid: int, among: Group = ()) -> None:
+        self.give(pid, core.HeartbeatTimeout(), among)
+
+    def write(self, pid: int, among: Group = ()) -> None:
+        history: Any = self.execution.ghost
+        self.give(pid, core.ClientRequest(command(history.writes + 1)), among)
+
+    def read(self, pid: int, among: Group = ()) -> None:
+        history: Any = self.execution.ghost
+        self.give(pid, core.ReadRequest(len(history.reads) + 1), among)
+
+    def compact(self, pid: int) -> None:
+        self.give(pid, core.Compact(self.server(pid).commit_index, b""))
+
+    def change(self, pid: int, change: core.Change | core.JointChange, among: Group = ()) -> None:
+        self.give(pid, core.ClientRequest(None, change), among)
+
+
+def kind_of_input(input: object) -> type:
+    """Return the class of an input. A membership change is a kind of its own, although a client requests it."""
+    return core.Change if isinstance(input, core.ClientRequest) and input.change else type(input)
+
+
+class RandomRounds(Rounds):
+    """Rounds with random choices, in which every step is checked. After the first violation, no event is taken."""
+
+    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
+        super().__init__(semantics, bounds)
+        self.violated: str | None = None
+        """The name of the violated property."""
+        self._monitor = monitor
+        self._rng = rng
+        self._servers = range(bounds.all_servers)
+
+    def take(self, event: Event) -> TakenEvent | None:
+        taken = None if self.violated else super().take(event)
+        if taken and taken.move.error:
+            self.events.append(event)
+            self.violated = RAISED
+        elif taken and taken.move.step:
+            by_step = self._monitor.broken_by_step(event.pid, taken.before, event.input, taken.move.step, 0)
+            self.violated = self._monitor.broken_by_state(self.execution.without_network(), 0) or by_step
+        return taken
+
+    def _win(self, pid: int, voters: Group) -> None:
+        self.campaign(pid, voters)
+        if not leads(self.server(pid)):  # its term may have been too old
+            self.campaign(pid, voters)
+
+    def _round(self, pid: int, kind: type, among: Group) -> None:
+        """Give a random input of a kind. If the server takes no such input, an old message arrives instead."""
+        if kind is core.ClientRequest:
+            self.write(pid, among)
+        elif kind is core.ReadRequest:
+            self.read(pid, among)
+        elif inputs := self._inputs(pid, kind):
+            self.give(pid, self._rng.one_of(inputs), among)
+        elif inbox := [envelope for envelope in self.sent if envelope.to == pid]:
+            self.deliver([self._rng.one_of(inbox)], among)
+
+    def _inputs(self, pid: int, kind: type) -> list[Any]:
+        inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
+        return [input for input in inputs if kind_of_input(input) is kind]
+
+    def _group(self, pid: int) -> list[int]:
+        """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
+        rng = self._rng
+        others = [each for each in self._servers if each != pid]
+        if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
+            others = [each for each in others if self.server(each).current_term <= self.server(pid).current_term]
+        count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)
+        return [pid, *(others.pop(rng.below(len(others))) for _ in range(min(count, len(others))))]

@@ -1,0 +1,216 @@
+"""Runs the explorations of a suite on workers."""
+
+import gc
+import inspect
+import signal
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from functools import partial
+from importlib import import_module
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from raftimpl.timers import Timers, timers_of
+from raftproof.checking.engine import Mode, Result
+from raftproof.checking.engine.case_split import MIN_CASE_BYTES
+from raftproof.checking.engine.checking import without_garbage_collection
+from raftproof.checking.engine.result import Arc
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.check.deviations import KnownDeviation, kind_of_deviation
+from raftproof.checking.raft.check.route import RaftCheck
+from raftproof.checking.raft.coverage.source import DIFFERS, coverage_of
+from raftproof.checking.raft.process import RaftProcess
+from raftproof.checking.raft.rules import code_of, variant_named
+from raftproof.checking.raft.suite.explorations import Exploration
+from raftproof.checking.raft.suite.ordering import likely_explorations
+from raftproof.checking.raft.suite.probes import MAX_ALARM_S, probe_all
+from raftproof.checking.raft.suite.sampling import SampledCheck
+from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
+from raftproof.common.tasks import EXITS_AFTER_TASK, Tasks
+from raftproof.model.discarded_steps import refuse_discarded_steps
+
+MAX_STATES = 2_000_000
+"""The default limit of one exploration: changed rules may have infinitely many states."""
+
+GRACE_S = 5
+"""A worker is interrupted this long after the limit of time."""
+
+WAVE_ENDS = (2, 10, 41)
+"""For changed rules, the suite waits for this many explorations, so that the later ones can skip their deviations.
+
+Fixed waves keep the result independent of which worker is faster. A deviation is known only for one cluster size, so
+the last wave ends just after the first explorations of two servers.
+"""
+
+
+class SuiteTask(NamedTuple):
+    """An exploration of the suite, for a worker."""
+
+    position: int
+    problem: RaftCheck
+    limits: SearchLimits
+
+
+def prepare_fork_server() -> None:
+    """Do once what each exploration would repeat. No rule may run here, because the user's module may replace it."""
+    import_module("raftproof.checking.engine.abstraction.search")
+    import_module("coverage")
+    inspect.stack()  # coverage.py calls this when it starts, and the first call looks up the files of all modules
+    bounds = Bounds()
+    refuse_discarded_steps(RaftProcess(bounds.raft(), bounds))  # caches the parsed source code
+
+
+def run_task(task: SuiteTask) -> Result:
+    seconds = task.limits.max_seconds
+    if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
+    if EXITS_AFTER_TASK.is_set():
+        gc.disable()  # for good, because exiting frees the tables much faster
+    with without_garbage_collection():
+        result = task.problem.check((), **asdict(task.limits), workers=1)
+        if not EXITS_AFTER_TASK.is_set():
+            # The tables are all in the youngest generation. A full collection would also scan earlier tasks' caches.
+            gc.collect(0)
+    is_alarm = seconds is not None and result.limit == INTERRUPTED
+    return replace(result, limit=Limit.at(LimitKind.TIME, seconds)) if is_alarm else result
+
+
+def run_suite(
+    suite: Sequence[Exploration],
+    tasks: Tasks,
+    variant: str | None = None,
+    only: Collection[str] = (),
+    mode: Mode | None = None,
+    symmetry: bool = True,
+    limits: SearchLimits | None = None,
+) -> Iterator[tuple[Exploration, Result | None]]:
+    """Explore our own Raft or other rules, and yield each exploration as it ends; with None if its worker died.
+
+    After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
+
+    Args:
+        suite: The explorations, in the order in which they start. For changed rules, the likely ones start early.
+        tasks: The workers.
+        variant: The name of the changed rules, if any.
+        only: The names of the properties to check, by default all.
+        mode: The search that the user has chosen, if any.
+        symmetry: Whether to use symmetry reduction.
+        limits: The limits of time and memory are for the whole suite, and the others for each exploration.
+    """
+    limits = limits or SearchLimits()
+    # A new process starts with empty caches. But own rules may change global variables, and limits are per process.
+    in_new_process = variant is not None or limits != SearchLimits()
+    width, budget = share_limits(limits, tasks, len(suite))
+    run = SuiteRun(variant, only, mode, symmetry)
+    for wave in plan_waves(suite, tasks, run, budget):
+        awaited = set(wave)
+        known = {position: run.deviations_known_at(position) for position in wave}
+        waiting = (
+            SuiteTask(position, run.problem_of(suite[position], known[position]), budget.remaining_limits())
+            for position in wave
+            if position in awaited
+        )
+        is_over = False
+        for task, found in tasks.completed(run_task, waiting, width, in_new_process):
+            result = with_given_time_limit(found, limits)
+            if task.position in awaited:
+                run.learn_from(task.position, result)
+                yield suite[task.position], result
+            awaited.discard(task.position)
+            if result is not None and (result.counterexample or result.has_reached(LimitKind.TIME)):
+                awaited -= set(wave[wave.index(task.position) :])
+                is_over = True
+            if is_over and not awaited:  # leaving the loop stops the workers, which the next wave could reuse
+                break
+        if is_over:
+            return
+
+
+def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: "SuiteRun", budget: Budget) -> Iterator[Sequence[int]]:
+    """Yield each position in the suite once, in waves. The likely explorations form an extra wave after the first.
+
+    The first wave takes less time than the probes, and finds the most common bugs.
+    """
+    ends = WAVE_ENDS if run.variant else ()
+    first, *later = (range(len(suite))[start:end] for start, end in pairwise((0, *ends, len(suite))))
+    yield first
+    rest = suite[len(first) :]
+    early = []
+    if len(rest) > 1:
+        probe = partial(probe_all, run.variant, only=run.only, max_seconds=budget.remaining_limits().max_seconds)
+        ((_, clues),) = tasks.completed(probe, [rest], 1)
+        has_own_timers = timers_of(variant_named(run.variant)) is not Timers
+        likely = likely_explorations(rest, clues, has_own_timers) if clues else []
+        early = [suite.index(exploration, len(first)) for exploration in likely]
+        yield early
+    for wave in later:
+        yield [position for position in wave if position not in early]
+
+
+def share_limits(limits: SearchLimits, tasks: Tasks, explorations: int) -> tuple[int, Budget]:
+    """Return how many explorations may run at a time, and a budget with the limits of each."""
+    width = min(tasks.width, explorations)
+    memory = limits.max_memory or default_memory()
+    if tasks.shares_memory and memory:
+        width = max(1, min(width, memory // MIN_CASE_BYTES))
+        limits = replace(limits, max_memory=memory // width)
+    return width, Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
+
+
+def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result | None:
+    """Name the user's time limit in a result. Its task had only the time that was left."""
+    if result is not None and result.has_reached(LimitKind.TIME):
+        return replace(result, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
+    return result
+
+
+@dataclass
+class SuiteRun:
+    """Turns explorations into checks, and spares them the work that earlier ones have done.
+
+    Attributes:
+        deviations: The deviations that need not be followed up again, by the position of their exploration.
+        has_differed: Whether a step of the changed rules has differed from ours, so that the suite is not vacuous.
+        arcs: The parts of the rules that have run.
+        has_gaps: Whether some part has not. Measuring that executes each step a second time, under a tracer.
+    """
+
+    variant: str | None
+    only: Collection[str]
+    mode: Mode | None
+    symmetry: bool
+    deviations: dict[int, KnownDeviation] = field(default_factory=dict)
+    has_differed: bool = False
+    arcs: set[Arc] = field(default_factory=set)
+    has_gaps: bool = True
+
+    def deviations_known_at(self, position: int) -> list[KnownDeviation]:
+        """Return the deviations from the regular waves before that of a position.
+
+        An exploration that has merely run early excuses no other, in which the same deviation might do harm.
+        """
+        start = max(end for end in (0, *WAVE_ENDS) if end <= position)
+        return sorted({deviation for found_at, deviation in self.deviations.items() if found_at < start})
+
+    def problem_of(self, part: Exploration, known: Collection[KnownDeviation]) -> RaftCheck:
+        names = tuple(name for name in part.properties if name in self.only or not self.only)
+        # Each sampled run draws its own size.
+        relevant = tuple(each for each in known if part.seeds or each.servers == part.bounds.servers)
+        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": relevant}
+        if part.seeds:  # they cannot make up for changed rules that no exploration has executed
+            return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
+        names += (*part.must_reach, DIFFERS) if self.variant and not self.has_differed else part.must_reach
+        problem = RaftCheck(part.bounds, self.variant, names, self.mode, self.symmetry, **common)
+        return replace(problem, traces_code=self.has_gaps, tour=part.tour, fallback=part.fallback)
+
+    def learn_from(self, position: int, result: Result | None) -> None:
+        if result is None:
+            return
+        if result.deviation:
+            kind = kind_of_deviation(result.deviation.explanation)
+            self.deviations[position] = KnownDeviation(kind, result.bounds["servers"])
+        self.has_differed |= any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties)
+        if self.has_gaps and not result.arcs <= self.arcs:
+            self.arcs |= result.arcs
+            self.has_gaps = bool(coverage_of(self.arcs, variant_named(self.variant)).gaps)

@@ -1,0 +1,271 @@
+"""Sampled runs: seeded random runs in which every bound, limit and option is drawn.
+
+The fixed explorations combine the bounds that we thought of. A bug that needs another combination, such as a tiny byte
+limit together with snapshots, passes all of them. So changed rules also get random runs, each within its own bounds.
+Every step is checked for safety, and the cluster must recover from several states of each run.
+
+As in swarm testing (Groce et al., ISSTA 2012), each run leaves out some kinds of events, so that the others occur often
+enough to interact. The seeds are fixed and the work is counted in events, so the result is the same on every machine.
+"""
+
+import gc
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, fields, replace
+from typing import Any
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
+from raftproof.checking.engine import Result
+from raftproof.checking.engine.case_split import Case
+from raftproof.checking.engine.counterexamples import counterexample, explained
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.result import blank_result
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.engine.shrinking import shrink_behaviour
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.check.deviations import tightened, tolerating
+from raftproof.checking.raft.check.route import RaftCheck
+from raftproof.checking.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
+from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
+from raftproof.checking.raft.properties import safety
+from raftproof.checking.raft.rounds import Group, RandomRounds, kind_of_input
+from raftproof.checking.raft.system import raft_system
+from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
+from raftproof.common.errors import ModelError, UsageError
+from raftproof.common.randomness import Rng
+from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
+
+NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)
+OFTEN = (False, True)
+RARELY = (False, False, False, True)
+
+CHOICES: Mapping[str, Sequence[Any]] = {
+    "servers": (1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9),
+    "terms": (1, 2, 4, 30, 30, 30),
+    "writes": (0, 1, 3, 30, 30, 30),
+    "crashes": NONE_FEW_OR_MANY,
+    "reads": NONE_FEW_OR_MANY,
+    "heartbeats": (0, 2, 99, 99, 99, 99),
+    "compactions": NONE_FEW_OR_MANY,
+    "transfers": NONE_FEW_OR_MANY,
+    "quorum_timeouts": NONE_FEW_OR_MANY,
+    "changes": (0, 1, 2, 4, 30),
+    "spares": (0, 1, 1, 2, 3),
+    "forwarding": OFTEN,
+    "learners": OFTEN,
+    "promotions_only": RARELY,
+    "joint": OFTEN,
+    "replacements_only": RARELY,
+    "redundant_changes": RARELY,
+    "pre_vote": OFTEN,
+    "crash_points": RARELY,
+    "saved_commits": OFTEN,
+    "lost_entries": OFTEN,
+    "batch": (1, 1, 2, 2, 3, 8),
+    "batch_bytes": (1, 2, 3, 5, MAX_APPEND_BYTES, MAX_APPEND_BYTES),  # a command has 2 or 3 bytes
+    "network": (Network.DUPLICATING, Network.DUPLICATING, Network.DUPLICATING, Network.UNORDERED, Network.FIFO),
+    "lossy": (True, True, True, False),
+}
+"""The values from which each bound is drawn. A value that is listed several times is more likely."""
+
+NOT_DRAWN = {"candidates", "cut", "election_rule", "commit_rule"}
+"""The runs choose their own candidates and partitions, and a quorum rule would replace the rules under test."""
+
+NEEDS = {
+    "changes": ("spares", "learners", "joint", "redundant_changes", "promotions_only", "replacements_only"),
+    "crashes": ("crash_points", "saved_commits", "lost_entries"),
+}
+"""The options that are left at their defaults if a bound is 0."""
+
+MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
+"""With n servers there are about 3^n joint changes, so larger clusters only replace a voter."""
+
+PHASES = 15
+"""After each phase of a run, the cluster must be able to elect a leader and bring every member up to date."""
+
+ROUNDS_PER_PHASE = 5
+
+INPUT_WEIGHTS: Mapping[type, float] = {
+    core.ClientRequest: 4,
+    core.HeartbeatTimeout: 3,
+    core.Change: 3,
+    core.Compact: 3,
+    core.ReadRequest: 2,
+    core.ElectionTimeout: 2,
+    core.TransferLeadership: 0.5,
+    Crash: 1,
+    CrashWithin: 0.5,
+    HearsLeader: 0.5,
+    Deliver: 2,
+}
+"""How often each kind of round occurs on average. `Deliver` stands for an old message that arrives late."""
+
+WEIGHT_FACTORS = (0.2, 1, 1, 3)
+"""Each run multiplies each weight by one of these factors."""
+
+MAX_CHANGE_ATTEMPTS = 8
+
+BURSTS = (1, 1, 2, 4)
+"""How many requests arrive in a row. Several are needed to fill a message or a window."""
+
+
+def draw_bounds(rng: Rng) -> Bounds:
+    """Return random, valid bounds."""
+    while True:
+        drawn = {name: rng.one_of(values) for name, values in CHOICES.items()}
+        pointless = [option for bound, options in NEEDS.items() if not drawn[bound] for option in options]
+        try:
+            bounds = Bounds(**{name: value for name, value in drawn.items() if name not in pointless})
+        except UsageError:
+            continue
+        has_all_joint_changes = bounds.joint and not bounds.replacements_only
+        if bounds.all_servers <= (MAX_SERVERS_FOR_ANY_JOINT_CHANGE if has_all_joint_changes else MAX_SERVERS):
+            return bounds
+
+
+class LazyProcess(RaftProcess):
+    """A server that offers its inputs without trying each of them first, which would take most of a run's time.
+
+    The additional inputs have no effect, so every behaviour is also a behaviour of `RaftProcess`.
+    """
+
+    def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
+        yield from (input for input, _ in self._core_inputs(node))
+        yield from self._choices(node)
+
+    def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
+        if kind_of_input(input) is core.Change and not self._reacts(node, input):  # type: ignore[arg-type]
+            return DEFER
+        return super().step(node, input)
+
+
+class SampledRounds(RandomRounds):
+    """One sampled run. Each server keeps its side of a partition for a while, so that logs drift far apart."""
+
+    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
+        super().__init__(semantics, bounds, monitor, rng)
+        self._weights = [weight * rng.one_of(WEIGHT_FACTORS) for weight in INPUT_WEIGHTS.values()]
+        self._repartition_chance = rng.one_of((0.1, 0.2, 0.5))
+        self._groups: dict[int, Group] = {}
+
+    def run(self, synchronous: SynchronousCluster | None) -> None:
+        """Take all rounds, or stop at a violation. Liveness is checked only if `synchronous` is given."""
+        for phase in range(1, PHASES + 1):
+            for _ in range(ROUNDS_PER_PHASE):
+                self._next_round()
+            # Serving every kind of request takes ten times as long as settling, so it is tried only once.
+            if synchronous and not self.violated and self._is_stuck(synchronous, serves_requests=phase == PHASES):
+                self.violated = LIVENESS
+            if self.violated:
+                return
+
+    def _is_stuck(self, synchronous: SynchronousCluster, serves_requests: bool) -> bool:
+        nodes: Any = self.execution.processes
+        try:
+            settled = synchronous.settle(tuple(map(at_rest, nodes)))
+            if serves_requests:
+                synchronous.serve_requests(settled.nodes)
+        except StuckError:
+            return True
+        return False
+
+    def _next_round(self) -> None:
+        rng = self._rng
+        if rng.chance(self._repartition_chance):
+            self._groups.clear()
+        leaders = [pid for pid in self._servers if leads(self.server(pid))]
+        kind = list(INPUT_WEIGHTS)[rng.weighted(self._weights)]
+        pid = rng.one_of(self._servers)
+        if kind is core.ElectionTimeout or (not leaders and rng.chance(0.5)):
+            self._groups.pop(pid, None)
+            self._win(pid, self._group(pid) if rng.chance(0.4) else self._servers)
+            return
+        if leaders and kind not in (Crash, CrashWithin, HearsLeader, Deliver) and rng.chance(0.7):
+            pid = rng.one_of(leaders)
+        if pid not in self._groups:
+            self._groups[pid] = self._servers if rng.chance(0.3) else self._group(pid)
+        among = self._groups[pid] if rng.chance(0.8) else ()
+        if kind is core.Change:
+            self._change(pid, among)
+            return
+        for _ in range(rng.one_of(BURSTS) if kind in (core.ClientRequest, core.ReadRequest) else 1):
+            self._round(pid, kind, among)
+
+    def _change(self, pid: int, among: Group) -> None:
+        """Request membership changes until one has an effect. Most are refused or redundant in any given state."""
+        requests = self._inputs(pid, core.Change)
+        joint = [request for request in requests if isinstance(request.change, core.JointChange)]
+        single = [request for request in requests if isinstance(request.change, core.Change)]
+        # Joint changes are far more numerous, and would otherwise crowd out the others.
+        choices = (joint if self._rng.chance(0.5) else single) or requests
+        steps = len(self.events)
+        for _ in range(min(len(choices), MAX_CHANGE_ATTEMPTS)):
+            self.give(pid, self._rng.one_of(choices), among)
+            if len(self.events) > steps:
+                return
+
+
+@dataclass(frozen=True)
+class SampledCheck(RaftCheck):
+    """A batch of sampled runs, one for each seed. Each run draws its own bounds, so `bounds` has no effect."""
+
+    seeds: range = range(0)
+
+    @property
+    def goes_by_terms(self) -> bool:
+        return False
+
+    def search(self, case: Case, **options: Any) -> Result:
+        """Take the runs up to the first violation or deviation."""
+        rules = self.rules()
+        limits = SearchLimits(**{limit.name: options.get(limit.name) for limit in fields(SearchLimits)})
+        budget = Budget(limits, None)
+        result = blank_result(mode="sampled", complete=True)
+        try:
+            for seed in self.seeds:
+                budget.require_within_limits(result.states, result.states, 0, 0)
+                run = self._take_run(seed, rules)
+                steps = result.states + len(run.events)
+                depth = max(result.depth, len(run.events))
+                result = replace(result, sampled_runs=result.sampled_runs + 1, states=steps, depth=depth)
+                if run.violated:
+                    result = self._with_violation(result, run, run.violated, rules)
+                    break
+                if limits.max_depth is not None and depth > limits.max_depth:
+                    raise LimitError(Limit.at(LimitKind.DEPTH, limits.max_depth))
+        except LimitError as error:
+            result = replace(result, complete=False, limit=error.limit)
+        except KeyboardInterrupt:
+            result = replace(result, complete=False, limit=INTERRUPTED)
+        violated = result.counterexample.violated if result.counterexample else None
+        properties = Monitor(self._properties_within(self.bounds, rules)).results(violated, result.complete)
+        return replace(result, transitions=result.states, properties=properties, seconds=budget.seconds)
+
+    def _properties_within(self, bounds: Bounds, rules: type[Raft]) -> list[Property]:
+        known = (*safety(bounds, rules), liveness_property(bounds, rules))
+        wanted = (checked for checked in known if checked.name in self.properties)
+        return [tolerating(checked, self.known_deviations, bounds.servers) for checked in wanted]
+
+    def _take_run(self, seed: int, rules: type[Raft]) -> SampledRounds:
+        rng = Rng(seed)
+        bounds = draw_bounds(rng)
+        monitor = Monitor([checked for checked in self._properties_within(bounds, rules) if checked.name != LIVENESS])
+        run = SampledRounds(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, monitor, rng)
+        run.run(SynchronousCluster(bounds, bounds.raft(rules)) if LIVENESS in self.properties else None)
+        gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other
+        return run
+
+    def _with_violation(self, result: Result, run: SampledRounds, violated: str, rules: type[Raft]) -> Result:
+        """Add the shrunk counterexample. It is a behaviour of the ordinary model, so that `replay` accepts it."""
+        properties = self._properties_within(run.bounds, rules)
+        ordinary = Semantics(raft_system(run.bounds, rules))
+        events = run.events
+        for semantics in (run.execution.semantics, ordinary):  # the lazy model shrinks much faster
+            shorter = shrink_behaviour(semantics, properties, violated, events)
+            if shorter is None:
+                raise ModelError(f"the rules are not deterministic: a violation of {violated} does not occur again")
+            events = shorter
+        found = explained(counterexample(ordinary, violated, events), properties)
+        bounds = tightened(run.bounds, rules, found.events)
+        return replace(result, complete=False, counterexample=found, depth=found.length, bounds=bounds.to_dict())

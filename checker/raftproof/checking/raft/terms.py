@@ -1,0 +1,258 @@
+"""Adapts the Raft model to the search that explores one term at a time, with the term as its `Clock`.
+
+That search sorts the steps of a behaviour by term. `HistoryVariables` records events in real-time order, which sorting
+would change, so `TermHistory` records the same facts as sets. No violation is lost: every behaviour within the bounds
+is still allowed, and if it violates a property, then its sorted version violates the same property.
+
+The adapted model also allows some additional behaviours. It does not count crashes, heartbeats, compactions, transfers
+or quorum timeouts, because counting them would need more states. Any bound above 0 therefore allows an unlimited number
+of these events. `TermConstraint._may_write` explains how writes are limited.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Any
+
+from msgspec import structs
+
+from raftimpl.core import types as core
+from raftproof.checking.engine.result import Narrowing
+from raftproof.checking.engine.symmetry import Permutation
+from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
+from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
+from raftproof.checking.raft.process import ModelNode, command
+from raftproof.checking.raft.properties import safety
+from raftproof.checking.raft.symmetry import permute_entries, permute_entry
+from raftproof.checking.raft.system import BoundsConstraint, Committed, Election, permute_raft
+from raftproof.checking.raft.views import is_leader, log_of
+from raftproof.common.wording import counted, listed
+from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibition, Step, System, Voting
+from raftspec import properties
+from raftspec.quorum import majority
+
+CONTRADICTION = core.Entry(-1, b"contradiction")
+"""Stands for an index at which different entries were applied, or which was skipped. No log contains this entry, so
+every property that compares a log with the committed entries fails."""
+
+
+UNDERSTAND_TERM_HISTORY = {
+    properties.ELECTION_SAFETY.name,
+    properties.LEADER_COMPLETENESS.name,
+    properties.STATE_MACHINE_SAFETY.name,
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name,
+}
+"""The invariants of a whole cluster that are known to be at least as strict under `TermHistory`."""
+
+
+def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
+    """Return whether the named properties can be checked term by term within these bounds.
+
+    Bounds with reads are unsuitable, because Linearizable Reads depends on real time. So are bounds with forwarding,
+    because a forwarded request can cross from one term to another. Bounds with fixed candidates or cut links are
+    excluded because their ordinary search is already small.
+    """
+    of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"}
+    of_cluster.update(CONTINUING_PROPERTIES)
+    if not bounds.reads:
+        of_cluster.remove(properties.LINEARIZABLE_READS.name)  # without reads, it has nothing to check
+    if of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY:
+        return False
+    has_hints = bounds.candidates or bounds.cut
+    return bounds.network is Network.DUPLICATING and not (bounds.reads or bounds.forwarding or has_hints)
+
+
+UNCOUNTED = {
+    "crashes": ("crash", "crashes"),
+    "heartbeats": ("heartbeat", "heartbeats"),
+    "compactions": ("compaction", "compactions"),
+    "transfers": ("leadership transfer", "leadership transfers"),
+    "quorum_timeouts": ("quorum timeout", "quorum timeouts"),
+}
+"""The bounds that this search treats as on/off switches, with the singular and the plural of their events."""
+
+
+def without_counts(bounds: Bounds) -> Bounds:
+    """Return the bounds that a term-by-term check covers: each `UNCOUNTED` bound above 0 becomes unlimited."""
+    unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name)}
+    return replace(bounds, **unlimited)
+
+
+def narrowing_to(fallback: Bounds, reason: str) -> Narrowing:
+    """Describe how a search within the `fallback` bounds covers less than the term-by-term search would have."""
+    requested = []
+    checked = []
+    for name, (singular, plural) in UNCOUNTED.items():
+        if count := getattr(fallback, name):
+            requested.append(f"any number of {plural}")
+            checked.append(f"at most {counted(count, singular, plural)}")
+    if fallback.candidates:
+        requested.append("free elections")
+        checked.append("fixed candidates")
+    if fallback.cut:
+        requested.append("all links")
+        checked.append("cut links")
+    return Narrowing(reason, listed(requested), listed(checked))
+
+
+def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System:
+    """Adapt a `raft_system` to the term-by-term search, by giving it a clock and a `TermConstraint`.
+
+    If a `case` is given, it lists the terms in which the writes must occur, followed by those of membership changes.
+    """
+    has_majorities = not (bounds.changes or bounds.has_own_quorums)
+    voting = Voting(
+        vote_of=lambda node: node.server.voted_for,
+        leads=is_leader,
+        quorum=majority(bounds.servers) if has_majorities else None,
+        is_evidence=is_evidence,
+    )
+    return replace(
+        system,
+        constraint=TermConstraint(bounds, case),
+        permute=system.permute and permute_by_terms,
+        abstraction_key=lambda _, node: log_of(node),
+        clock=Clock(
+            lambda node: node.server.current_term,
+            voting,
+            remembered=lambda node: node.applied,
+            audits_a_sample=not system.audit,
+        ),
+    )
+
+
+def is_evidence(message: core.Message) -> bool:
+    """Return whether an elected leader relies on a message for safety. Vote messages and rejections do not count."""
+    if isinstance(message, core.AppendEntriesResponse):
+        return message.success
+    return not isinstance(message, core.VoteRequest | core.VoteResponse)
+
+
+AppliedEntries = frozenset[tuple[int, core.Entry, int]]
+"""Applied entries, as triples of the index, the entry, and the term of the server that applied it."""
+
+
+class TermLabel(core.Value, frozen=True):
+    """The facts about a step that `TermHistory` records."""
+
+    forbidden: bool = False
+    write: tuple[int, int] | None = None
+    """The number of a client's write, and the term of the leader that receives it."""
+    changes: tuple[int, ...] = ()
+    elected_in: int | None = None
+    applied: AppliedEntries = frozenset()
+
+
+IRRELEVANT = TermLabel()
+
+
+class TermHistory(core.Value, frozen=True):
+    """The ghost of the term-by-term search. Properties read `elected` and `committed`, as in `HistoryVariables`."""
+
+    writes: frozenset[tuple[int, int]] = frozenset()
+    changes: tuple[int, ...] = ()
+    """The term of each membership change, in ascending order. All are recorded as 0 unless the case fixes any."""
+    elected: tuple[Election, ...] = ()
+    """The elections of the latest term that has any, with serial numbers in place of the winners. One election of term
+    0 precedes them and stands for all earlier terms, each of which was checked while it was the latest."""
+    applied: AppliedEntries = frozenset()
+    """The applied entries. Only the earliest term of each is kept, because it demands the most of later leaders."""
+
+    @property
+    def committed(self) -> tuple[Committed, ...]:
+        committed = []
+        for index in range(1, max((index for index, _, _ in self.applied), default=0) + 1):
+            versions = [Committed(entry, term) for at, entry, term in self.applied if at == index]
+            committed.append(versions[0] if len(versions) == 1 else Committed(CONTRADICTION, 0))
+        return tuple(committed)
+
+
+class TermConstraint(LabelledConstraint):
+    """Limits terms, writes and changes, and records a `TermHistory`."""
+
+    def __init__(self, bounds: Bounds, case: Sequence[int]) -> None:
+        self.initial = TermHistory()
+        self._bounds = bounds
+        self._exact = BoundsConstraint(bounds)
+        self._numbers = {command(number): number for number in range(1, bounds.writes + 1)}
+        self._fixed_terms = dict(enumerate(case[: bounds.writes], 1))
+        self._terms_of_changes = Counter(case[bounds.writes :][: bounds.changes])
+
+    def label(self, pid: int, before: ModelNode, input: Any, step: Step) -> TermLabel | None:
+        exact = self._exact.label(pid, before, input, step)
+        if exact is None:
+            return None
+        if exact.forbidden or exact.read_rounds or (exact.heartbeats and not self._bounds.heartbeats):
+            return TermLabel(forbidden=True)
+        # Faulty rules may have a leader in a term outside the bounds. Clamp it, so that the request belongs to a case.
+        term = max(1, min(before.server.current_term, self._bounds.terms))
+        write = None
+        if exact.writes:
+            if exact.command is None:
+                raise ValueError("a server forwards a write, although clients ask only leaders")
+            write = (self._numbers[exact.command], term)
+        label = TermLabel(
+            write=write,
+            changes=(term if self._terms_of_changes else 0,) * exact.changes,
+            elected_in=exact.elected[0] if exact.elected else None,
+            applied=frozenset((at.index, at.committed.entry, at.committed.term) for at in exact.applied),
+        )
+        return None if label == IRRELEVANT else label
+
+    def update(self, history: TermHistory, label: TermLabel) -> TermHistory | Prohibition:
+        changes = tuple(sorted(history.changes + label.changes))
+        # The changes whose terms the case has fixed are reserved, whether or not they have happened yet.
+        is_excess = label.changes and (Counter(changes) | self._terms_of_changes).total() > self._bounds.changes
+        if label.forbidden or is_excess:
+            return FORBID
+        if label.write and not self._may_write(history, *label.write):
+            return FORBID
+        return TermHistory(
+            writes=history.writes | {label.write} if label.write else history.writes,
+            changes=changes,
+            elected=history.elected if label.elected_in is None else with_election(history.elected, label.elected_in),
+            applied=with_earliest_terms(history.applied | label.applied),
+        )
+
+    def _may_write(self, history: TermHistory, number: int, term: int) -> bool:
+        """Return whether the leader of `term` may receive the client's write with this `number`.
+
+        Clients number their writes in real time, so a deposed leader may receive a write with a higher number than its
+        successor does. The writes cannot be renumbered, because rules may inspect commands. Instead, the leader of each
+        term receives its writes in ascending order, and may skip a number if a later leader could still receive it.
+        """
+        terms = dict(history.writes)
+        if number in terms or self._fixed_terms.get(number, term) != term:
+            return False
+        if any(later > number and its_term == term for later, its_term in terms.items()):
+            return False
+        skipped = [earlier for earlier in range(1, number) if earlier not in terms]
+        return all(self._fixed_terms.get(earlier, self._bounds.terms) > term for earlier in skipped)
+
+
+def with_election(elected: tuple[Election, ...], term: int) -> tuple[Election, ...]:
+    """Add an election to `TermHistory.elected`.
+
+    >>> with_election(((2, 0),), 2), with_election(((2, 0),), 3), with_election(((3, 0),), 2)
+    (((2, 0), (2, 1)), ((0, 0), (3, 0)), ((0, 0), (3, 0)))
+    """
+    terms = [term, *(earlier for earlier, _ in elected)]
+    latest = max(terms)
+    winners = tuple((latest, serial) for serial in range(min(2, terms.count(latest))))
+    return ((0, 0), *winners) if min(terms) < latest else winners
+
+
+def with_earliest_terms(applied: AppliedEntries) -> AppliedEntries:
+    """Return the applied entries, keeping only the earliest term for each pair of an index and an entry."""
+    earliest: dict[tuple[int, core.Entry], int] = {}
+    for index, entry, term in applied:
+        earliest[index, entry] = min(term, earliest.get((index, entry), term))
+    return frozenset((index, entry, term) for (index, entry), term in earliest.items())
+
+
+def permute_by_terms(value: Any, permutation: Permutation) -> Any:
+    """Rename the servers in a `TermHistory`, in a log that is used as a key, or in any value `permute_raft` accepts."""
+    if isinstance(value, TermHistory):
+        applied = frozenset((index, permute_entry(entry, permutation), term) for index, entry, term in value.applied)
+        return structs.replace(value, applied=applied)
+    return permute_entries(value, permutation) if type(value) is tuple else permute_raft(value, permutation)

@@ -1,0 +1,168 @@
+"""Counterexample files of Raft models, which can be replayed on this or another version.
+
+A replay reads only the bounds and the events, and computes the states again. A file therefore stays valid when the
+state's fields change, and shows whether a fix works.
+"""
+
+import shlex
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from raftimpl.core.types import Receive
+from raftproof.checking.engine import Counterexample, Event
+from raftproof.checking.engine.counterexamples import counterexample, execute, explained, first_violation
+from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.liveness.continuations import lifted_restrictions
+from raftproof.checking.raft.liveness.recovery import RECOVERY
+from raftproof.checking.raft.mutants import mutant_named
+from raftproof.checking.raft.process import ModelInput, without_own_fields
+from raftproof.checking.raft.properties import property_named
+from raftproof.checking.raft.rounds import Rounds
+from raftproof.checking.raft.rules import split_name, variant_name, variant_named
+from raftproof.checking.raft.system import raft_system
+from raftproof.checking.report.document import SCHEMA, counterexample_document
+from raftproof.checking.report.raft_narrator import RaftNarrator
+from raftproof.common.errors import FormatError, UsageError
+from raftproof.common.saved_files import FileKind, read_saved
+from raftproof.common.wording import counted
+from raftproof.model import Deliver
+from raftproof.model.properties import RAISED
+from raftproof.narration.records import Narration
+
+
+class RecordedEvent(msgspec.Struct, frozen=True):
+    """One event in a file. `text` is for the reader, and tells messages apart that differ only in own fields."""
+
+    pid: int
+    input: ModelInput
+    lost: bool = False
+    text: str = ""
+
+
+class Recorded(msgspec.Struct, frozen=True):
+    """A counterexample in a file, without the fields that are only for the reader."""
+
+    schema: str
+    kind: str
+    model: str
+    property: str
+    mutant: str | None
+    bounds: dict[str, Any]
+    events: tuple[RecordedEvent, ...]
+
+
+class Replayed(msgspec.Struct, frozen=True):
+    """Result of replaying a recorded counterexample.
+
+    `impossible` is the number of the first event that this implementation does not allow. `violated` is the first
+    violated property. `found` is the behaviour up to the violation, or to its end.
+    """
+
+    found: Counterexample
+    violated: str | None
+    impossible: int | None
+
+
+def narrated(found: Counterexample, bounds: Bounds, mutant: str | None) -> Narration:
+    """Narrate a counterexample of the Raft model."""
+    return RaftNarrator(bounds, mutant).counterexample(found)
+
+
+def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version: str) -> dict[str, Any]:
+    """Return a counterexample as plain JSON values that `load` can read back."""
+    document = counterexample_document(found, narrated(found, bounds, mutant))
+    # A replay must not depend on the narration for what it executes and checks.
+    document["property"] = found.violated
+    for shown, event in zip(document["events"], found.events, strict=True):
+        shown["pid"] = event.pid
+        shown["input"] = msgspec.to_builtins(_recorded_input(event))
+        shown["lost"] = event.lost
+    if lifted := lifted_restrictions(bounds, [found.violated]):
+        document["lifted"] = lifted
+    return {
+        "schema": SCHEMA,
+        "kind": "counterexample",
+        "version": version,
+        "model": "raft",
+        "mutant": mutant,
+        "bounds": bounds.to_dict(),
+        **document,
+    }
+
+
+def _recorded_input(event: Event) -> ModelInput:
+    if isinstance(event.input, Deliver):
+        return Receive(event.input.sender, without_own_fields(event.input.message))
+    return event.input  # type: ignore[return-value]
+
+
+def load(path: Path) -> Recorded:
+    """Read a counterexample file. Raises FormatError, naming the file and the error."""
+    read = read_saved(path, FileKind.COUNTEREXAMPLE, Recorded)
+    if read.model != "raft":
+        raise FormatError(str(path), 0, f"the model is {read.model!r}, expected 'raft'")
+    return read
+
+
+def variant_of(read: Recorded, rules: str | None) -> str | None:
+    """Return the name of the variant that executes a recorded counterexample.
+
+    Own `rules` must be given again, because a file must not choose the code that runs. Raises UsageError.
+    """
+    mutant, saved_rules = split_name(read.mutant)
+    if saved_rules and not rules:
+        option = shlex.join(["--rules", saved_rules])  # the user may paste it into a shell
+        raise UsageError(f"this counterexample needs user-defined rules: if you trust that code, give {option}")
+    return variant_name(mutant and mutant_named(mutant).name, rules)
+
+
+def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
+    """Return the events of a file. A message gets its own fields back from the step of these rules that sent it."""
+    bounds = Bounds.from_dict(read.bounds)
+    run = Rounds(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
+    events = []
+    for saved in read.events:
+        event = _event(saved, bounds)
+        alike = [
+            Event.delivery(each, event.lost)
+            for each in run.sent
+            if each._replace(message=without_own_fields(each.message)) == event.envelope
+        ]
+        same_text = [each for each in alike if saved.text.endswith(RaftLabels().input(each.input))]
+        events.append((*same_text, *alike, event)[0])
+        run.take(events[-1])
+    return events
+
+
+def replay(read: Recorded, rules: str | None = None) -> Replayed:
+    """Replay a recorded counterexample on the implementation or on own rules, with its mutant if it names one."""
+    bounds = Bounds.from_dict(read.bounds)
+    variant = variant_named(variant_of(read, rules))
+    properties = [] if read.property == RAISED else [property_named(read.property, bounds, variant)]
+    semantics = Semantics(raft_system(bounds, variant))
+    events = events_of(read, rules)
+    executed = execute(semantics, events)
+    if executed is None:
+        possible = next(n for n in range(len(events)) if execute(semantics, events[: n + 1]) is None)
+        found = counterexample(semantics, read.property, events[:possible])
+        return Replayed(found, violated=None, impossible=possible + 1)
+    length, violated = first_violation(semantics, properties, executed) or (len(executed), None)
+    found = counterexample(semantics, violated or read.property, events[:length])
+    if not violated and read.property == RECOVERY:
+        # The property skips a state if it has tried another state of the same kind, so a new instance tries the last.
+        properties = [property_named(RECOVERY, bounds, variant)]
+        violated = Monitor(properties).broken_by_state(found.states[-1], length)
+    return Replayed(explained(found, properties), violated, impossible=None)
+
+
+def _event(read: RecordedEvent, bounds: Bounds) -> Event:
+    if not 0 <= read.pid < bounds.all_servers:
+        raise UsageError(f"an event names server {read.pid}; the cluster has {counted(bounds.all_servers, 'server')}")
+    if isinstance(read.input, Receive):
+        return Event(read.pid, Deliver(read.input.sender, read.input.message), read.lost)
+    return Event(read.pid, read.input, read.lost)

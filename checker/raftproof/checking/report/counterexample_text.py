@@ -1,0 +1,84 @@
+"""A counterexample as text for the terminal, and as the source of a Mermaid diagram."""
+
+from collections.abc import Iterator
+
+from raftproof.checking.engine import Counterexample
+from raftproof.common.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
+from raftproof.common.wording import counted
+from raftproof.narration.records import Narration
+from raftproof.narration.steps_text import server_lines, step_lines
+
+
+def counterexample_text(found: Counterexample, narration: Narration, details: bool = False) -> str:
+    """Return a counterexample as text: its steps, the servers at the end, why the property is false, and the cause.
+
+    Args:
+        found: The counterexample.
+        narration: Its narration.
+        details: Show the exact input and the changed fields of every step. By default, steps that have a sentence
+            show them only if they are at fault: eight sentences read faster than eight lists of fields.
+    """
+    length = len(narration.steps)
+    if narration.stuck_run:
+        return "\n".join(_stuck_lines(narration, details))
+    lines = wrapped(f"{found.violated} is violated after {counted(length, 'step')}:")
+    if narration.has_variables:
+        fields = narration.start[0].fields or {}
+        lines += wrapped_list([f"{name} = {value}" for name, value in fields.items()], ";", "  initially: ")
+    lines += step_lines(narration, details)
+    if servers := list(server_lines(narration)):
+        lines += ["", *servers]
+    if narration.steps and found.loop_start is None and narration.explanation:
+        lines += wrapped(narration.explanation, f"Step {length}: ")
+    else:
+        lines += wrapped(narration.explanation)
+    if narration.cause:
+        lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {length}: ")))
+    return "\n".join(lines).rstrip()
+
+
+def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:
+    """Yield a liveness violation of Raft: the steps to a state, and the run that is stuck from there."""
+    yield from wrapped(narration.title + (":" if narration.steps else "."))
+    if narration.steps:
+        yield from step_lines(narration, details)
+        yield from ["", *server_lines(narration, f"After step {len(narration.steps)}")]
+    for line in (narration.explanation, *narration.stuck_run):
+        if not line.startswith(" "):
+            yield ""
+        yield from wrapped(line)
+    if narration.cause:
+        yield from ["", *wrapped(narration.cause.text, "Cause: ")]
+
+
+def mermaid(found: Counterexample, narration: Narration) -> str:
+    """Return a counterexample as the source of a Mermaid sequence diagram, which GitHub draws in issues."""
+    return "\n".join(["sequenceDiagram", *(f"    {line}" for line in _mermaid_lines(found, narration))]) + "\n"
+
+
+def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]:
+    lanes = [name or "state" for name in narration.lanes]
+    for name in lanes:
+        yield f"participant {name}"
+    for number, step in enumerate(narration.steps, 1):
+        name = lanes[step.lane]
+        if number - 1 == found.loop_start:
+            yield "loop forever"
+        if step.message is not None:
+            message = narration.messages[step.message]
+            arrow = "--x" if step.kind == "loss" else "->>"
+            yield f"{lanes[message.source]}{arrow}{name}: {_escaped(message.text)}"
+        yield f"Note over {name}: {number}. {_escaped(step.text)}"
+        for note in step.notes:
+            yield f"Note over {name}: ✗ {_escaped(note.title)}"
+    if found.loop_start not in (None, found.length):
+        yield "end"
+    yield f"Note over {lanes[0]}: {_escaped(found.violated)} is violated"
+    if narration.stuck_run:
+        for line in (narration.explanation, *narration.stuck_run, *narration.remarks):
+            rows = wrapped(line.strip(), columns=MAX_COLUMNS)
+            yield f"Note over {lanes[0]},{lanes[-1]}: {'<br>'.join(map(_escaped, rows))}"
+
+
+def _escaped(text: str) -> str:
+    return text.replace("#", "#35;").replace(";", "#59;").replace("\n", " ")

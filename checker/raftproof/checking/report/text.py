@@ -1,0 +1,332 @@
+"""Format a result as text: its verdict, statistics and properties. `steps_text` formats the counterexample."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TypeVar
+
+from raftproof.checking.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation, Unused
+from raftproof.common.budget import INTERRUPTED
+from raftproof.common.report.wrapping import abridged, wrapped, wrapped_list
+from raftproof.common.verdict import EXPLANATIONS
+from raftproof.common.wording import counted, counted_states, depth_text
+from raftproof.model import PropertyKind
+from raftproof.model.actions import SharedVariables
+
+Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
+
+TITLE_WIDTH = 10
+
+MAX_LISTED_PROPERTIES = 6
+"""A short report gives each property a line only up to this number."""
+
+MAX_FAIRNESS_LENGTH = 160
+"""A short report gives the fairness conditions only if they take at most this many characters."""
+
+MAX_UNUSED_LINES = 10
+
+MAX_UNDECIDED_LINES = 3
+"""If a stopped search leaves more properties undecided, the report only counts them."""
+
+MARKS = {
+    # of explorations
+    "holds": "✓",
+    "violated": "✗",
+    "missing": "✗",
+    "inconclusive": "?",
+    "deviates": "≠",
+    # of simulations
+    "not violated": "-",
+    "met": "✓",
+    "never met": "✗",
+}
+"""The marks of properties, by their verdicts."""
+
+
+def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = ()) -> str:
+    """Format the result of `check` or `simulate` as text: the verdict, the statistics and the properties.
+
+    The text does not include the counterexample.
+
+    Args:
+        result: The result of `check` or `simulate`.
+        bounds: A description of the model's bounds.
+        rows: Extra lines to show after the bounds. This argument is ignored if `result` comes from `simulate`.
+    """
+    return "\n".join([verdict_text(result), *result_rows(result, bounds, rows, verbose=True)])
+
+
+def verdict_text(result: Result | Simulation) -> str:
+    """Return the sentence that answers the user's question, wrapped to the width of the terminal."""
+    return "\n".join(wrapped(headline_of(result), rest="  "))
+
+
+def headline_of(result: Result | Simulation) -> str:
+    """Return the sentence that answers the user's question, in one line."""
+    if result.counterexample:
+        explanation = violation_words(result.counterexample)
+    elif isinstance(result, Simulation):
+        explanation = _simulation_explanation(result)
+    else:
+        explanation = _exploration_explanation(result)
+    return f"{result.verdict.upper()}: {explanation}."
+
+
+def _simulation_explanation(result: Simulation) -> str:
+    if result.verdict == "deviates":
+        return EXPLANATIONS["deviates"]
+    sampled = f"no violation found in {counted(result.walks, 'walk')}, which is not a proof"
+    return "; ".join([*result.conclusion.open_conditions, sampled])
+
+
+def _exploration_explanation(result: Result) -> str:
+    conclusion = result.conclusion
+    if result.limit == INTERRUPTED:
+        return "the exploration was interrupted"
+    if not result.complete:
+        return "a limit was reached before everything was explored"
+    if conclusion.open_conditions:
+        first, *others = conclusion.open_conditions
+        more = f" (and {counted(len(others), 'similar condition')})" if others else ""
+        deviation = "the specification forbids a step, and " if result.deviation else ""
+        return f"{deviation}{first}{more}"
+    if conclusion.is_positive and result.cut_off:
+        explanation = f"all properties are true within the state constraint {result.state_constraint}"
+        return f"{explanation}; behaviours beyond it were not explored"
+    if conclusion.is_positive:
+        return conclusion.claim if result.verdict == "holds" else f"{conclusion.claim}; this is not a proof"
+    if result.verdict == "vacuous" and all(checked.verdict != "missing" for checked in result.properties):
+        return "no property is violated, but the check shows nothing (see the warning)"
+    return EXPLANATIONS[result.verdict]
+
+
+def violation_words(found: Counterexample) -> str:
+    if found.length == 0:
+        return f"{found.violated}, in the initial state"
+    if found.loop_start is not None and found.loop_start < found.length:
+        return f"{found.violated}, by a cycle of {counted(found.length - found.loop_start, 'step')}"
+    return f"{found.violated}, after {counted(found.length, 'step')}"
+
+
+def result_rows(result: Result | Simulation, bounds: str, rows: Sequence[str], verbose: bool) -> list[str]:
+    """Return the bounds, statistics and properties of a result. Unless `verbose`, long lists are abridged."""
+    if isinstance(result, Simulation):
+        return list(_simulation_lines(result, bounds, verbose))
+    return list(_exploration_lines(result, bounds, rows, verbose))
+
+
+def row(title: str, text: str | None) -> list[str]:
+    """Return the lines of a titled row, or no lines if there is no text."""
+    return wrapped(text or "", row_prefix(title))
+
+
+def row_prefix(title: str) -> str:
+    return f"  {title:{TITLE_WIDTH}}"
+
+
+def limit_text(result: Result | Simulation) -> str | None:
+    return result.limit.text if result.limit else None
+
+
+def _bounds_row(bounds: str) -> list[str]:
+    return wrapped_list(bounds.split(", "), ",", row_prefix("bounds"))
+
+
+def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose: bool) -> Iterator[str]:
+    yield from row("limit", limit_text(result))
+    yield from row("warning", result.warning)
+    if result.clock_failure:
+        yield from row("fallback", f"the round-by-round search gave up, because {result.clock_failure}")
+    yield from _bounds_row(bounds)
+    yield from row("cut off", _constraint_text(result))
+    yield from rows
+    if not result.mode:  # it was stopped before any search had reported its statistics
+        return
+    yield from _statistics_lines(result) if verbose else row("explored", _summary_text(result))
+    if result.stuck:
+        nothing = "no action changes the state" if result.mode == "variables" else "no process can take a step"
+        yield from row("runs end", f"in {counted(result.stuck, 'state')} where {nothing}")
+    yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
+    recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
+    is_listed = verbose or len(result.fairness) <= MAX_FAIRNESS_LENGTH
+    fairness = result.fairness if is_listed else "the model's fairness conditions, which --verbose lists"
+    titles = {kind: kind.value for kind in PropertyKind} | {
+        PropertyKind.RECOVERABLE: recoverable,
+        PropertyKind.LIVENESS: f"eventually, assuming {fairness}",
+    }
+    undecided = sum(each.verdict == "inconclusive" for each in result.properties)
+    if result.counterexample and (not result.complete or undecided > 1):
+        yield from _violated_lines(result.properties, titles, verbose)
+    elif undecided > MAX_UNDECIDED_LINES:
+        yield from row("undecided", f"{undecided} properties; no violation found so far")
+    else:
+        yield from _property_lines(result.properties, titles, _status_text, verbose)
+
+
+def _summary_text(result: Result) -> str:
+    cases = f", summed over {result.cases:,} cases" if result.cases > 1 else ""
+    return f"{_states_text(result)}{cases}, {_depth_text(result)}, in {result.seconds:.1f} s"
+
+
+def _states_text(result: Result) -> str:
+    symmetry = " (up to symmetry)" if result.symmetry else ""
+    return counted_states(result.states, result.is_abstract) + symmetry
+
+
+def _depth_text(result: Result) -> str:
+    # After a violation, the depth is the length of a real behaviour in every mode.
+    return depth_text(result.depth, result.is_abstract and not result.counterexample)
+
+
+def _statistics_lines(result: Result) -> Iterator[str]:
+    if result.cases > 1:
+        yield from row(
+            "split", f"into {result.cases:,} cases; states and steps are totals, and memory is the peak of any case"
+        )
+    yield from row("explored", _explored_text(result))
+    if result.mode != "variables":
+        steps = counted(result.local_transitions, "distinct step")
+        yield from row("executed", f"{steps} from {counted(result.local_states, 'state')} of individual processes")
+    yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
+
+
+def _constraint_text(result: Result | Simulation) -> str | None:
+    """Return what the state constraint kept the search from exploring, or None if the model has no such constraint."""
+    if result.state_constraint is None:
+        return None
+    constraint = f"the state constraint {result.state_constraint}"
+    if isinstance(result, Simulation) or result.cut_off is None:
+        return f"behaviours beyond {constraint} were not explored"
+    if result.cut_off == 0:
+        return f"nothing: every reachable state satisfies {constraint}"
+    states = counted(result.cut_off, "state that violates", "states that violate")
+    text = f"the search did not continue from {states} {constraint}"
+    if any(checked.kind is PropertyKind.LIVENESS for checked in result.properties):
+        text += "; liveness was checked only for behaviours that always satisfy the constraint"
+    return text
+
+
+def _explored_text(result: Result) -> str:
+    statistics = [f"search algorithm: {result.mode}"]
+    if result.is_abstract:
+        statistics.append("each abstract state stands for many real states")
+    if result.by_rounds:
+        statistics.append("one round (term) at a time")
+    if result.symmetry and result.all_states:
+        statistics.append(f"{counted(result.all_states, 'state')} without symmetry")
+    if result.local_vectors is not None and result.mode != "variables":
+        statistics.append(f"{counted(result.local_vectors, 'state')} if messages in flight are ignored")
+    transitions = counted(result.transitions, "abstract transition" if result.is_abstract else "transition")
+    return "\n".join([f"{_states_text(result)}, {transitions}, {_depth_text(result)}", *statistics])
+
+
+def _memory_text(result: Result | Simulation) -> str:
+    return f"peak memory {result.peak_memory / 2**20:.0f} MiB"
+
+
+def _status_text(checked: PropertyResult) -> str:
+    scope = f" (in {checked.goal_scope})" if checked.goal_scope else ""
+    return scope if checked.verdict == "holds" else f"{scope}: {checked.verdict}"
+
+
+def _unused_text(unused: Sequence[Unused], max_lines: int) -> str:
+    lines = [
+        f"the action {item.name} never changed the state"
+        if item.process == SharedVariables.__name__
+        else f"the {item.role} {item.name} never had an effect on {item.process}"
+        for item in unused[:max_lines]
+    ]
+    if len(unused) > max_lines:
+        lines.append(f"and {len(unused) - max_lines:,} more")
+    return "\n".join(lines)
+
+
+def _property_lines(
+    properties: Sequence[Checked],
+    titles: Mapping[PropertyKind, str],
+    status_text: Callable[[Checked], str],
+    verbose: bool,
+) -> Iterator[str]:
+    is_abridged = not verbose and len(properties) > MAX_LISTED_PROPERTIES
+    for kind, title in titles.items():
+        of_kind = [checked for checked in properties if checked.kind is kind]
+        if of_kind and is_abridged:
+            yield from _abridged_properties(of_kind, title, status_text)
+        elif of_kind:
+            yield from wrapped(title, "  ")
+            for checked in of_kind:
+                yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
+                if verbose and isinstance(checked, PropertyResult) and checked.source:
+                    yield from wrapped(checked.source, " " * 8)
+
+
+def _abridged_properties(
+    properties: Sequence[Checked], title: str, status_text: Callable[[Checked], str]
+) -> Iterator[str]:
+    """Yield one line for each verdict. A property that is to blame for a failed check still gets its own line."""
+    lines = []
+    for verdict in dict.fromkeys(checked.verdict for checked in properties):
+        prefix = f"{row_prefix('')}{MARKS[verdict]} "
+        group = [checked for checked in properties if checked.verdict == verdict]
+        # The name of a situation is a sentence, which needs quotes in a list.
+        names = [f'"{checked.name}"' if checked.kind is PropertyKind.SOMETIMES else checked.name for checked in group]
+        if verdict in ("holds", "met"):
+            lines += abridged(names, prefix)
+        elif verdict == "not violated":
+            lines += abridged(names, f"{prefix}not violated: ")
+        elif verdict == "never met":
+            lines += abridged(names, f"{prefix}not reached: ")
+        else:
+            lines += [line for checked in group for line in wrapped(checked.name + status_text(checked), prefix)]
+    if len(title) < TITLE_WIDTH:
+        lines[0] = row_prefix(title) + lines[0].lstrip()
+    else:
+        yield from wrapped(title, "  ")
+    yield from lines
+
+
+def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind, str], verbose: bool) -> Iterator[str]:
+    """Yield only the violated property, because the search has not decided the others."""
+    violated = [checked for checked in properties if checked.verdict == "violated"]
+    # The verdict names the property anyway, but only this title gives the assumptions of a liveness property.
+    if verbose or any(checked.kind is not PropertyKind.ALWAYS for checked in violated):
+        yield from _property_lines(violated, titles, lambda _: ": violated", verbose)
+    if len(properties) > len(violated):
+        yield from row("undecided", "all other properties (the search stops at the first violation)")
+
+
+def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator[str]:
+    walks = counted(found.walks, "walk")
+    yield from row("limit", limit_text(found))
+    yield from _bounds_row(bounds)
+    yield from row("cut off", _constraint_text(found))
+    early = f"; {found.ended_early:,} ran out of possible steps" if found.ended_early else ""
+    yield from row("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")
+    yield from row("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed the state")
+    yield from row("seed", str(found.seed))
+    rate = f"{found.steps_per_second:,.0f} steps per second"
+    yield from row("took", f"{found.seconds:.1f} s, {rate}, {_memory_text(found)}")
+    if found.walk is not None:
+        shrunk = f", then shrunk to {counted(found.counterexample.length, 'step')}" if found.counterexample else ""
+        yield from row("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{shrunk}")
+        yield from row("", f"(to repeat only this walk: --seed {found.walk_seed} --walks 1)")
+    titles = {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"}
+    if found.verdict == "violated":
+        yield from _violated_lines(found.properties, titles, verbose)
+        return
+    yield from _event_lines(found, verbose)
+    statuses = {"not violated": "", "never met": ": not reached"}
+    yield from _property_lines(
+        found.properties,
+        titles,
+        lambda checked: statuses.get(checked.verdict, f": in {checked.walks:,} of {walks}"),
+        verbose,
+    )
+
+
+def _event_lines(found: Simulation, verbose: bool) -> Iterator[str]:
+    if not verbose:
+        totals = [f"{name}: {statistic.total:,}" for name, statistic in found.statistics.items()]
+        yield from wrapped_list(totals, ",", row_prefix("in total"))
+    elif found.statistics:
+        yield "  happened"
+        for name, statistic in found.statistics.items():
+            yield from wrapped(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")

@@ -1,0 +1,137 @@
+"""`raftproof explorer`: step through a cluster, or through a saved file, in the browser."""
+
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raftproof.checking.explorer.raft_explorer import RaftExplorer
+from raftproof.checking.explorer.server import serve
+from raftproof.checking.explorer.system_explorer import Explorer
+from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.rules import variant_name
+from raftproof.checking.report.raft_narrator import narrator_for
+from raftproof.cli import options as o
+from raftproof.cli.check.bounds import named_bounds, parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.explorer.pages import (
+    ExplorerPage,
+    cluster_page,
+    counterexample_page,
+    library_page,
+    recording_page,
+)
+from raftproof.cli.exits import SUCCESS
+from raftproof.common.errors import UsageError
+from raftproof.common.files import require_writable, write_file
+from raftproof.common.saved_files import FileKind, identify_file, wrong_kind
+from raftproof.common.wording import printable
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.model.files import blaming, is_model_file, load_model
+from raftproof.narration.page import html
+
+DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
+
+PAGE = o.OptionGroup("Page")
+
+FILE = typer.Argument(
+    metavar="[FILE]",
+    help="A saved counterexample, a run saved by `judge adapter`, a trace, or a model's .py file.",
+)
+ADAPTER = o.SUBJECT.option(
+    "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
+)
+AT = PAGE.option(
+    "ADDRESS",
+    "Open the explorer at this state. To get a state's ADDRESS, view that state in the explorer and copy what follows "
+    "the # in the URL. For a trace, ADDRESS is a step number.",
+)
+HTML = PAGE.option(
+    "FILE", "Write a standalone HTML page that shows the steps, instead of starting a web server.", "--html"
+)
+
+
+@with_bounds(DEFAULT_BOUNDS)
+def explorer(
+    context: typer.Context,
+    file: Annotated[Path | None, FILE] = None,
+    rules: o.RulesOption = None,
+    mutant: o.MutantOption = None,
+    adapter: Annotated[str | None, ADAPTER] = None,
+    settings: o.SetOption = None,
+    at: Annotated[str | None, AT] = None,
+    html_file: Annotated[Path | None, HTML] = None,
+    port: Annotated[int, PAGE.option("PORT", "Port to listen on at 127.0.0.1; 0 picks a free port.")] = 0,
+    browser: Annotated[bool, PAGE.flag("Open the page in your default browser.")] = True,
+    **bound_options: Any,
+) -> int:
+    """Step through a Raft cluster, or a saved counterexample, in your browser.
+
+    Each click runs one step of the real implementation, and the page shows the servers, their messages, and which
+    properties hold. You can also let the cluster run by itself, take servers down, cut links, and search for steps that
+    lead to a given state.
+
+    Stepping by hand allows any number of terms, writes, crashes and heartbeats. Searching for a state uses the default
+    limits shown below. A limit that you set, such as --terms 3, applies in both cases. Some events must be enabled
+    first: for example, reads need --reads.
+
+    In a saved counterexample, you can go back to any step and try a different one. If the counterexample comes from
+    another Raft library, pass --adapter so that the explorer can run that library. You can also view a trace (a log of
+    the servers' steps), but you cannot change its steps.
+
+    Examples:
+      raftproof explorer
+      raftproof explorer --servers 5 --mutant commit-old-terms
+      raftproof explorer found/count-old-votes-election-safety.json
+      raftproof explorer my_model.py
+      raftproof explorer --adapter ./adapter
+      raftproof explorer cluster.jsonl --html cluster.html
+    """
+    require_writable(html_file)
+    bounds = parse_bounds(bound_options)
+    named = named_bounds(context) if file is None else set()
+    is_live = html_file is None
+    is_model = is_model_file(str(file))
+    if is_model:
+        refuse_for_model(context, {"file", "settings", "at", "html_file", "port", "browser"})
+    elif settings:
+        raise UsageError("--set needs a user-defined model: give the model's file")
+    if adapter is not None and (rules or mutant):
+        raise UsageError("--rules and --mutant cannot be combined with --adapter")
+    if file is not None and (mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
+        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
+    with ExitStack() as running:
+        if is_model:
+            model = load_model(str(file), settings or ())
+            running.enter_context(blaming(model))
+            narrator = narrator_for(model.system, model.properties)
+            shown = cluster_page(Explorer(model.system, model.properties, narrator), at, is_live)
+        elif adapter is not None:
+            process = running.enter_context(closing(AdapterProcess(adapter)))
+            shown = library_page(process, file or bounds, at, is_live, named)
+        elif file is None:
+            shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules), named=named), at, is_live)
+        else:
+            shown = page_of_file(file, rules, at, is_live)
+        if html_file:
+            write_file(html_file, html(shown.page))
+            typer.echo(printable(f"{html_file}: {shown.page.narration.title}"))
+        else:
+            serve(shown.page, shown.explorer, port, browser)
+    return SUCCESS
+
+
+def page_of_file(file: Path, rules: str | None, at: str | None, is_live: bool) -> ExplorerPage:
+    kind = identify_file(file)
+    if kind is None:
+        raise UsageError(
+            f"cannot show {file}: expected a counterexample, a schedule or a trace; histories need judge history"
+        )
+    if kind not in (FileKind.COUNTEREXAMPLE, FileKind.ADAPTER_SCHEDULE, FileKind.TRACE, FileKind.ETCD_TRACE):
+        raise wrong_kind(file, kind, "a file that the explorer can show")
+    # A counterexample takes --rules, because a file alone must never cause the import of a module.
+    if kind is FileKind.COUNTEREXAMPLE:
+        return counterexample_page(file, rules, at, is_live)
+    if rules:
+        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
+    return recording_page(file, kind, at)

@@ -1,0 +1,68 @@
+"""The page of `raftproof explorer`, for a new cluster or for a saved file of any kind."""
+
+import re
+from collections.abc import Collection
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.checking.explorer.raft_explorer import RaftExplorer
+from raftproof.checking.explorer.system_explorer import Explorer
+from raftproof.checking.raft import Bounds
+from raftproof.checking.report import counterexample_file
+from raftproof.common.errors import UsageError
+from raftproof.common.saved_files import FileKind
+from raftproof.judging.adapter.findings.saved import read_schedule
+from raftproof.judging.adapter.protocol import MODES, Adapter
+from raftproof.judging.report.library_explorer import LibraryExplorer, bounds_around
+from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.judging.report.narrators.traces import narrate_trace
+from raftproof.narration.page import Page
+
+
+class ExplorerPage(NamedTuple):
+    """The first page of the explorer."""
+
+    page: Page
+    explorer: Explorer | None
+    """Executes further steps. A recording has none: it can only be read."""
+
+
+def cluster_page(explorer: Explorer, address: str | None, is_live: bool) -> ExplorerPage:
+    """Return the page of a cluster at an address: a URL of the explorer, or only its part after #."""
+    fragment = (address or "").rpartition("#")[2].removeprefix("start")
+    return ExplorerPage(explorer.page(fragment, is_live=is_live), explorer)
+
+
+def counterexample_page(file: Path, rules: str | None, address: str | None, is_live: bool) -> ExplorerPage:
+    """Return the page of a saved counterexample, by default at its last step."""
+    saved = counterexample_file.load(file)
+    variant = counterexample_file.variant_of(saved, rules)
+    explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
+    return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved, rules)), is_live)
+
+
+def library_page(
+    adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool, named: Collection[str] = ()
+) -> ExplorerPage:
+    """Return the page of a library's new cluster, or of a saved schedule. Only the `named` bounds limit stepping."""
+    schedule = read_schedule(start) if isinstance(start, Path) else None
+    for mode in ("pending_writes", "ticks"):  # its model has neither disk queues nor a bound on clock drift
+        if schedule and getattr(schedule.options, mode):
+            title = MODES[mode].title
+            raise UsageError(f"{start} has {title}, which the explorer cannot choose: leave out --adapter to see it")
+    bounds = bounds_around(schedule) if schedule else start
+    assert isinstance(bounds, Bounds)
+    explorer = LibraryExplorer(adapter, bounds, schedule, named)
+    if schedule and not address:
+        address = explorer.address_of_schedule(schedule)
+    return cluster_page(explorer, address, is_live)
+
+
+def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:
+    """Return the page of a schedule or a trace. Only a trace can begin at a given step."""
+    if step is not None and (kind is FileKind.ADAPTER_SCHEDULE or not re.fullmatch(r"[1-9][0-9]{0,17}", step)):
+        raise UsageError(f"invalid --at {step!r}: expected the number of a step in a trace")
+    if kind is FileKind.ADAPTER_SCHEDULE:
+        return ExplorerPage(Page(narrate_schedule(read_schedule(file))), None)
+    narration = narrate_trace(file, "etcd" if kind is FileKind.ETCD_TRACE else "raftproof", int(step) if step else None)
+    return ExplorerPage(Page(narration), None)

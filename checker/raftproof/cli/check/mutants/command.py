@@ -1,0 +1,99 @@
+"""`raftproof mutants`: check that the checker finds the known bugs, and reports no others."""
+
+from collections.abc import Sequence
+from functools import partial
+from itertools import count
+from typing import Annotated
+
+import typer
+
+from raftproof.checking.raft.mutant_checks import CheckedMutant, MutantsResult, check_mutants, mutant_of_variant
+from raftproof.checking.raft.mutants import MUTANTS, Mutant, mutant_named
+from raftproof.checking.raft.rules import code_of, variant_name
+from raftproof.cli import options as o
+from raftproof.cli.check.mutants.report import mutant_document, mutant_list, mutants_text, result_summary
+from raftproof.cli.check.report import recorded_and_saved
+from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import status_on_stderr
+from raftproof.common.files import require_directory, require_writable
+from raftproof.common.tasks import Tasks, tasks_on
+
+NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default: all]")
+
+
+def mutants(
+    names: Annotated[list[str] | None, NAMES] = None,
+    list_only: Annotated[
+        bool,
+        o.OUTPUT.flag(
+            "List the mutants instead of checking them. A mutant is a version of Raft with a deliberate bug. The list "
+            "describes each bug and where it comes from.",
+            "--list",
+        ),
+    ] = False,
+    rules: o.RulesOption = None,
+    workers: o.WorkersOption = None,
+    ray: o.RayOption = None,
+    json: o.JsonOption = None,
+    save: o.SaveOption = None,
+    verbose: o.VerboseOption = False,
+) -> int:
+    """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
+
+    A mutant is Raft with one changed rule. If the change is a bug, the checker must detect it in two ways: as a
+    violation of the expected property, such as Election Safety, and as a step that the specification forbids. For bugs
+    outside the specification's scope, the property violation is enough. --list shows what is expected of each mutant.
+
+    To plant the bugs in your own Python subclass of Raft, pass --rules. To see a counterexample, name a single mutant
+    and pass --verbose.
+
+    Exit codes:
+      0  every mutant behaves as expected
+      1  a bug was missed, or a mutant violates something unexpected
+      2  invalid options
+      3  inconclusive: a limit was reached, or Ctrl-C
+
+    Examples:
+      raftproof mutants --list
+      raftproof mutants commit-old-terms --verbose
+      raftproof mutants
+      raftproof mutants commit-old-terms --save found
+    """
+    wanted = dict.fromkeys(names or MUTANTS)
+    chosen = [mutant_of_variant(variant_name(mutant_named(name).name, rules) or name) for name in wanted]
+    if list_only:
+        typer.echo(mutant_list(chosen))
+        return SUCCESS
+    require_writable(json)
+    require_directory(save, "--save")
+    with tasks_on(workers, ray, partial(code_of, rules)) as tasks:
+        rows = check_with_progress(chosen, tasks)
+    checked = {row.mutant.name for row in rows}
+    unchecked = [mutant.name for mutant in chosen if mutant.name not in checked]
+    conclusion = MutantsResult(rows, unchecked).conclusion
+    code = exit_code(conclusion)
+    documents = []
+    for row in rows:
+        counterexample = None
+        if row.result.counterexample:
+            saved = recorded_and_saved(row.result.counterexample, row.bounds, row.mutant.name, save)
+            counterexample = saved.document
+        documents.append(mutant_document(row, counterexample))
+    write_document("mutants", {**conclusion.to_dict(), "rows": documents, "unchecked": unchecked}, json)
+    print_text(mutants_text(rows, unchecked, verbose), json)
+    return code
+
+
+def check_with_progress(chosen: Sequence[Mutant], tasks: Tasks) -> list[CheckedMutant]:
+    """Check the mutants, and print each result on stderr as it arrives."""
+    finished = count(1)
+    with status_on_stderr("mutants") as status:
+
+        def announce(row: CheckedMutant) -> None:
+            if len(chosen) > 1:  # otherwise the report follows at once
+                status.announce(result_summary(row))
+                status.show(f"{next(finished)} of {len(chosen)} checked")
+
+        status.show(f"0 of {len(chosen)} checked")
+        return check_mutants(chosen, tasks, announce)

@@ -1,0 +1,1 @@
+"""The commands that run, repair and test our own servers."""

@@ -1,0 +1,77 @@
+"""`raftproof cluster`: run a whole cluster on this machine."""
+
+import signal
+import sys
+from pathlib import Path
+from typing import Annotated
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftproof.cli import options as o
+from raftproof.cli.exits import INTERNAL_ERROR, SUCCESS, USAGE_ERROR
+from raftproof.common.errors import UsageError
+
+MAX_PORT = 65535
+
+CLUSTER = o.OptionGroup("Cluster")
+
+DATA_DIR = CLUSTER.option("DIR", "Keep the servers' data and logs here. [default: a temporary directory]")
+
+
+def cluster(
+    servers: Annotated[int, CLUSTER.option("N", "Number of servers.")] = 3,
+    data_dir: Annotated[Path | None, DATA_DIR] = None,
+    client_port: Annotated[int, CLUSTER.option("PORT", "The first server's client port.")] = 2379,
+    peer_port: Annotated[int, CLUSTER.option("PORT", "The first server's peer port.")] = 2380,
+    port_spacing: Annotated[
+        int, CLUSTER.option("N", "The difference between the port numbers of consecutive servers.")
+    ] = 10_000,
+) -> int:
+    """Run an etcd-compatible cluster on this machine until you press Ctrl-C.
+
+    The command prints how to connect to the cluster. Each server is a `raftproof serve` process, which logs to a file
+    next to its data. The process ids are printed too, so you can kill one server and watch the others continue.
+
+    Exit codes:
+      0   stopped as requested
+      2   invalid options, a server could not start, or all were removed
+      70  no leader was elected, or all servers have exited
+
+    Examples:
+      raftproof cluster
+      raftproof cluster --servers 5 --data-dir my-cluster
+    """
+    with o.importing_server():
+        from raftproof.cli.serve.cluster.report import introduction, show_status_until_all_exit
+        from raftproof.serving import launcher
+
+    o.require_range("--servers", servers, 1, MAX_SERVERS)
+    ports = [launcher.Ports(client_port + n * port_spacing, peer_port + n * port_spacing) for n in range(servers)]
+    given = f"--client-port {client_port}, --peer-port {peer_port}, --port-spacing {port_spacing}"
+    require_ports([port for pair in ports for port in pair], f"{given}: {servers} servers need")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C, so that the servers are stopped
+    try:
+        with launcher.local_cluster(ports, data_dir) as running:
+            for name in sorted(set(launcher.server_names(servers)) - {server.name for server in running}):
+                advice = "it counts as a failed member unless you remove it with `etcdctl member remove`"
+                print(f"{name} is not started, because its data was deleted; {advice}", file=sys.stderr)
+            if launcher.wait_for_leader(running):
+                members = [server for server in running if not server.was_removed()]
+                print(introduction(members, is_temporary=data_dir is None), flush=True)
+                show_status_until_all_exit(running)
+            else:
+                for reason in launcher.reasons_for_no_leader(running):
+                    print(f"raftproof: {reason}", file=sys.stderr)
+            if all(server.was_removed() for server in running):
+                return USAGE_ERROR
+            return USAGE_ERROR if any(server.could_not_start() for server in running) else INTERNAL_ERROR
+    except KeyboardInterrupt:
+        return SUCCESS
+
+
+def require_ports(ports: list[int], error_prefix: str) -> None:
+    """Raise UsageError for a port that is out of range, or occurs twice."""
+    for port in ports:
+        if not 1 <= port <= MAX_PORT:
+            raise UsageError(f"{error_prefix} port {port}, but ports are from 1 to {MAX_PORT}")
+        if ports.count(port) > 1:
+            raise UsageError(f"{error_prefix} port {port} twice, but each server needs two of its own")

@@ -1,0 +1,92 @@
+"""`raftproof data`: inspect or salvage a data directory."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.serve.command import SERVER
+from raftproof.common.files import require_writable
+
+DIRECTORIES = typer.Argument(
+    metavar="DIR...",
+    help="Data directories written by `raftproof serve` or by the raftimpl library. The servers that use them must be "
+    "stopped.",
+)
+DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is not modified.")
+TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty directory for the copy.")
+NAME = SERVER.option("NAME", "The server's name. You need this option only if the file `identity` in DIR is lost.")
+
+
+def inspect(
+    directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None, verbose: o.VerboseOption = False
+) -> int:
+    """Check data directories for damage, and show which log entries `raftproof data salvage` would keep or lose.
+
+    Nothing is modified. If you give the directories of all servers, the report says which directory has the most
+    up-to-date log. For a key-value store, the report also shows the revision and the number of keys that a salvage
+    would keep.
+
+    Exit codes:
+      0  all directories are intact
+      1  a directory is damaged, or its state has diverged from the majority's
+      2  a directory is in use, is not a data directory, or cannot be read
+      3  inconclusive: no file is damaged, but a state is disputed, or even the best log lacks a committed entry
+
+    Examples:
+      raftproof data inspect s0.raftproof
+      raftproof data inspect data/s0 data/s1 data/s2 --json report.json
+    """
+    require_writable(json)
+    with o.importing_server():
+        from raftimpl.node.storage.inspection import inspected
+        from raftproof.cli.serve.data.report import InspectionResult, inspection_document, inspection_text, report_of
+
+    reports = []
+    for directory in directories:
+        with o.server_errors_as_usage_errors(), inspected(directory) as found:
+            reports.append(report_of(found))
+    code = exit_code(InspectionResult(reports).conclusion)
+    write_document("data", inspection_document(reports), json)
+    print_text(inspection_text(reports, verbose), json)
+    return code
+
+
+def salvage(
+    directory: Annotated[Path, DIRECTORY],
+    target: Annotated[Path, TARGET],
+    name: Annotated[str | None, NAME] = None,
+    json: o.JsonOption = None,
+) -> int:
+    """Copy the readable data from a damaged data directory, so that you can start a new cluster from the copy.
+
+    Salvaging is a last resort, because acknowledged writes may be lost. If a majority of the servers is intact,
+    replace the damaged server instead. If you must salvage, first run `raftproof data inspect` to find out which
+    server's directory has the most up-to-date log.
+
+    The copy may lack votes and entries, so a server that uses it cannot rejoin the old cluster. Instead, start a new
+    cluster: run one server on the copy with --force-new-cluster (or force_new_cluster=True, if you use the raftimpl
+    library). Omit that option on later starts. Then add the other servers as new members, with empty directories.
+
+    Exit codes:
+      0  the copy is complete and durable
+      2  nothing can be saved, or a directory is unusable
+
+    Examples:
+      raftproof data salvage data/s0 data/s0.salvaged
+    """
+    require_writable(json)
+    with o.importing_server():
+        from raftimpl.node.salvage import salvage
+        from raftimpl.node.storage.inspection import inspected
+        from raftproof.cli.serve.data.report import report_of, salvage_document, salvage_text
+
+    with o.server_errors_as_usage_errors(), inspected(directory) as found:
+        server = salvage(found, target, name)
+        report = report_of(found)
+    write_document("data", salvage_document(report, target), json)
+    print_text(salvage_text(report, target, server.name), json)
+    return SUCCESS

@@ -1,0 +1,277 @@
+"""Resource limits for an exploration. Reaching a limit makes the verdict "inconclusive", never "holds"."""
+
+import enum
+import math
+import mmap
+import os
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+
+from raftproof.common.errors import UsageError
+
+PROGRESS_SECONDS = 0.25
+"""The shortest time between two reports of progress."""
+
+
+# The functions that measure the machine also work without the modules and calls of Unix. They then know less.
+
+
+def available_cores() -> int:
+    """Return the number of cores that this process may use."""
+    try:
+        return len(os.sched_getaffinity(0))
+    except AttributeError:
+        return os.cpu_count() or 1
+
+
+def default_memory() -> int | None:
+    """Return three quarters of the memory of this machine or container, in bytes; None if it is unknown."""
+    try:
+        size = os.sysconf("SC_PHYS_PAGES") * mmap.PAGESIZE
+    except AttributeError:
+        return None
+    with suppress(OSError, ValueError), open("/sys/fs/cgroup/memory.max", encoding="ascii") as limit:
+        size = min(size, int(limit.read()))
+    return size * 3 // 4
+
+
+def peak_memory() -> int:
+    """Return the greatest resident memory of this process so far, in bytes; 0 if it is unknown."""
+    try:
+        import resource
+    except ImportError:
+        return 0
+    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    return peak if sys.platform == "darwin" else peak * 1024
+
+
+def used_memory() -> int:
+    """Return the resident memory of this process in bytes; without /proc, its peak.
+
+    Limits use this and not the peak, so that memory that was used only for compiling does not count.
+    """
+    try:
+        with open("/proc/self/statm", encoding="ascii") as pages:
+            return int(pages.read().split()[1]) * mmap.PAGESIZE
+    except OSError:
+        return peak_memory()
+
+
+@dataclass(frozen=True)
+class SearchProgress:
+    """A progress report from a running search.
+
+    To decide liveness or deadlock, `check` may go through the states a second time. That increments `round` and resets
+    the counts. `judge_history` is in round 2 while it explains a violation that it has found.
+    """
+
+    states: int
+    transitions: int
+    depth: int
+    frontier: int
+    """The number of states that have been found but not yet expanded."""
+
+    seconds: float
+    note: str = ""
+    """The name of a slow task, such as compiling, that the search is waiting for. If the note is not empty, the
+    statistics in this report should be ignored."""
+
+    round: int = 1
+    is_abstract: bool = False
+    """Whether `states` and `depth` refer to abstract states; see `Result.is_abstract`."""
+
+    activity: str = ""
+    """What the search does while its counts stand still, such as "verifying the symmetry"."""
+
+
+@dataclass(frozen=True)
+class SearchLimits:
+    """Limits of an exploration; None is no limit. Raises UsageError for an invalid one."""
+
+    max_states: int | None = None
+    """Distinct states."""
+
+    max_depth: int | None = None
+    """Steps from the initial state."""
+
+    max_seconds: float | None = None
+    """The time for compiling does not count, so a first run has the same verdict as later ones."""
+
+    max_memory: int | None = None
+    """Bytes of the whole Python process."""
+
+    def __post_init__(self) -> None:
+        _require_at_least("max_states", self.max_states, 1)
+        _require_at_least("max_depth", self.max_depth, 0)
+        _require_at_least("max_seconds", self.max_seconds, 0)
+        _require_at_least("max_memory", self.max_memory, 1)
+        if self.max_memory is not None and not used_memory():
+            raise UsageError("max_memory is not supported on this system: the memory in use cannot be measured")
+
+
+def _require_at_least(name: str, value: float | None, least: int) -> None:
+    if value is not None and not least <= value < math.inf:
+        raise UsageError(f"{name} must be at least {least}, not {value}")
+
+
+class LimitKind(enum.Enum):
+    """The reasons why a search can stop without a verdict."""
+
+    STATES = "max_states"
+    DEPTH = "max_depth"
+    TIME = "max_seconds"
+    MEMORY = "max_memory"
+    GROWING_NETWORK = "growing network"
+    INTERRUPTED = "interrupted"
+    ABORTED = "aborted"
+    """The search gave up, because the model failed or gave unreliable results."""
+
+
+@dataclass(frozen=True)
+class Limit:
+    """Why a search stopped early. Programs should test `kind`, because `text` is meant for people and may change."""
+
+    kind: LimitKind
+    text: str
+
+    @staticmethod
+    def at(kind: LimitKind, value: float | None) -> "Limit":
+        """Record that a search stopped because it reached a configured maximum, such as `max_states=1000`.
+
+        `kind` says which maximum was reached, and `value` is the number that it was set to.
+
+        >>> print(Limit.at(LimitKind.STATES, 1000))
+        max_states=1000
+        """
+        return Limit(kind, f"{kind.value}={value:g}" if kind is LimitKind.TIME else f"{kind.value}={value}")
+
+    def __str__(self) -> str:
+        return self.text
+
+
+INTERRUPTED = Limit(LimitKind.INTERRUPTED, "interrupted")
+OUT_OF_MEMORY = Limit(LimitKind.MEMORY, "out of memory")
+
+
+class LimitError(Exception):
+    """Ends a search at a limit."""
+
+    def __init__(self, limit: Limit) -> None:
+        super().__init__(limit)
+        self.limit = limit
+
+
+class MemoryLimitError(LimitError, MemoryError):
+    """Raised instead of allocating memory beyond `max_memory`."""
+
+
+class SearchClock:
+    """A clock that stands still while this process compiles or loads machine code."""
+
+    def __init__(self) -> None:
+        self._stopped_s = 0.0
+
+    def now(self) -> float:
+        return time.monotonic() - self._stopped_s
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        before = self.now()
+        try:
+            yield
+        finally:
+            self._stopped_s = time.monotonic() - before
+
+
+SEARCH_CLOCK = SearchClock()
+
+
+class Budget:
+    """The limits of one search. The search calls it regularly; it checks time and memory, and reports progress.
+
+    It has two clocks. `seconds` is the time that the user has waited. `max_seconds` counts on `SEARCH_CLOCK`.
+    """
+
+    def __init__(
+        self, limits: SearchLimits, progress: Callable[[SearchProgress], None] | None, is_abstract: bool = False
+    ) -> None:
+        self._limits = limits
+        self._is_abstract = is_abstract
+        self._progress = progress
+        self._start = time.monotonic()
+        self._reported = self._start
+        self._counted_from = SEARCH_CLOCK.now()
+        self.round = 1
+        self.activity = ""
+
+    def continue_from(self, earlier: "Budget") -> None:
+        """Count the time of an earlier search too."""
+        self._start = earlier._start
+        self._counted_from = earlier._counted_from
+
+    @property
+    def seconds(self) -> float:
+        return time.monotonic() - self._start
+
+    def _counted_seconds(self) -> float:
+        return SEARCH_CLOCK.now() - self._counted_from
+
+    def remaining_limits(self) -> SearchLimits:
+        """Return the limits with the time that is left."""
+        most = self._limits.max_seconds
+        return replace(self._limits, max_seconds=most and max(0, most - self._counted_seconds()))
+
+    def note(self, text: str) -> bool:
+        """Report a slow task; return whether anybody gets reports."""
+        if self._progress:
+            self._progress(
+                SearchProgress(states=0, transitions=0, depth=0, frontier=0, seconds=self.seconds, note=text)
+            )
+        return self._progress is not None
+
+    def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> Limit | None:
+        """Report progress if it is due; return the limit that is reached, if any."""
+        limits = self._limits
+        now = time.monotonic()
+        if self._progress and now - self._reported >= PROGRESS_SECONDS:
+            self._reported = now
+            self._progress(
+                SearchProgress(
+                    states,
+                    transitions,
+                    depth,
+                    frontier,
+                    now - self._start,
+                    round=self.round,
+                    is_abstract=self._is_abstract,
+                    activity=self.activity,
+                )
+            )
+        if limits.max_states is not None and states > limits.max_states:
+            return Limit.at(LimitKind.STATES, limits.max_states)
+        if limits.max_seconds is not None and self._counted_seconds() >= limits.max_seconds:
+            return Limit.at(LimitKind.TIME, limits.max_seconds)
+        if limits.max_memory is not None and used_memory() >= limits.max_memory:
+            return Limit.at(LimitKind.MEMORY, limits.max_memory)
+        return None
+
+    def require_within_limits(self, states: int, transitions: int, depth: int, frontier: int) -> None:
+        """Report progress if it is due. Raises LimitError if a limit is reached."""
+        limit = self.limit_reached(states, transitions, depth, frontier)
+        if limit:
+            raise LimitError(limit)
+
+    def require_time_left(self) -> None:
+        """Raise LimitError if the time is used up. This is for work that adds no states."""
+        most = self._limits.max_seconds
+        if most is not None and self._counted_seconds() >= most:
+            raise LimitError(Limit.at(LimitKind.TIME, most))
+
+    def afford(self, more: int) -> None:
+        """Raise MemoryLimitError if `more` bytes would exceed the memory limit."""
+        most = self._limits.max_memory
+        if most is not None and used_memory() + more > most:
+            raise MemoryLimitError(Limit.at(LimitKind.MEMORY, most))

@@ -1,0 +1,102 @@
+"""The errors that raftproof raises deliberately. The exception class identifies who or what is at fault.
+
+Any other exception is a bug in raftproof. The command line prints a `RaftproofError` as one line and exits with 2; for
+other exceptions it prints the traceback and exits with 70. A violated property is not an error, but a verdict.
+"""
+
+import traceback
+from collections.abc import Iterable
+from difflib import get_close_matches
+
+from raftproof.common.wording import Name, find_name
+
+MIN_SIMILARITY = 0.7
+"""How similar a known name must be for a suggestion, from 0 to 1. difflib's default suggests unrelated names."""
+
+RECORDS = "the records"
+"""The name of a history or trace that is passed as Python values. Its records are numbered like the lines of a file."""
+
+
+class RaftproofError(Exception):
+    """The base class of raftproof's errors. The message says what is wrong, where, and what was expected."""
+
+
+class UsageError(RaftproofError):
+    """An option or argument is invalid, or a file or network port cannot be opened."""
+
+
+class FormatError(RaftproofError):
+    """The content of a file is invalid.
+
+    Args:
+        name: The name of the file, or `RECORDS`.
+        line: The line number of the error, counting from 1, or 0 if the error concerns the whole file.
+        what: The error message, without the file name and line number.
+    """
+
+    def __init__(self, name: str, line: int, what: str) -> None:
+        place = f"record {line}" if name == RECORDS else f"{name}, line {line}"
+        super().__init__(f"{place if line else name}: {what}")
+        self.name = name
+        self.line = line
+        self.what = what
+
+    def __reduce__(self) -> tuple[type, tuple[str, int, str]]:
+        return type(self), (self.name, self.line, self.what)
+
+
+class ModelError(RaftproofError):
+    """Your model cannot be checked, for example because a step is nondeterministic or changes a state in place."""
+
+
+def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -> UsageError:
+    """Return the error for a name that is not among the known ones, with a suggestion if it looks like a typo.
+
+    Args:
+        kind: The kind of name, such as "mutant".
+        name: The name that the user gave.
+        known: All valid names.
+        advice: The text if no name is similar. By default, it lists all names; for a long list, say where it is.
+
+    Examples:
+        >>> print(unknown_name("mode", "abstracton", ["abstraction", "bfs"]))
+        unknown mode 'abstracton': did you mean 'abstraction'?
+        >>> print(unknown_name("mode", "quick", ["abstraction", "bfs"]))
+        unknown mode 'quick': expected one of abstraction, bfs
+    """
+    by_lower_case = {each.lower(): each for each in known}
+    wanted = str(name).lower()
+    similar = get_close_matches(wanted, by_lower_case, n=1, cutoff=MIN_SIMILARITY)
+    if similar:
+        advice = f"did you mean {by_lower_case[similar[0]]!r}?"
+    elif not advice:
+        advice = f"expected one of {', '.join(by_lower_case.values())}"
+    return UsageError(f"unknown {kind} {name!r}: {advice}")
+
+
+def known_name(kind: str, given: str, known: Iterable[Name], advice: str = "") -> Name:
+    """Return the known name that `given` spells. Otherwise raise the UsageError of `unknown_name`.
+
+    >>> known_name("property", "LeaderAppendOnly", ["Election Safety", "Leader Append-Only"])
+    'Leader Append-Only'
+    """
+    names = list(known)
+    found = find_name(given, names)
+    if found is None:
+        raise unknown_name(kind, given, names, advice)
+    return found
+
+
+def missing_extra(feature: str, extra: str) -> UsageError:
+    """Return the error for a feature whose optional dependencies are not installed.
+
+    The advice installs from a clone, because raftproof is not on PyPI.
+    """
+    return UsageError(f"{feature} needs the extra {extra!r}: in your clone of raftproof, run pip install '.[{extra}]'")
+
+
+def unexpected_exit(error: SystemExit) -> ModelError:
+    """Return the error for user code that tried to end the program, with the place of the call."""
+    frame, line = list(traceback.walk_tb(error.__traceback__))[-1]
+    place = f"{frame.f_code.co_filename}:{line}"
+    return ModelError(f"the checked code raised SystemExit({error.code!r}) at {place}: expected it to return")

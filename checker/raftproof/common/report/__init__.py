@@ -1,0 +1,1 @@
+"""The output formats that the reports of all uses share."""

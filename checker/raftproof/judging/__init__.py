@@ -1,0 +1,1 @@
+"""Find the bugs of another implementation: `raftproof judge`."""

@@ -1,0 +1,41 @@
+"""The features that an adapter offers."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.protocol import Adapter, AdapterError, Capability, ClusterSetup, DeclaredOptions
+from raftproof.judging.trace.safety import DURABILITY
+from raftproof.model import Network
+
+
+class Capabilities(NamedTuple):
+    """The name of an adapter's library, its network, its field "can", and the premises of its traces."""
+
+    library: str
+    network: Network
+    can: frozenset[str]
+    assumptions: tuple[str, ...] = ()
+    options: DeclaredOptions = {}  # noqa: RUF012
+    cannot: Mapping[Capability, str] = {}
+
+
+def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008
+    """Ask an adapter. It need not declare "change", so that one is tried.
+
+    Raises AdapterError, and InconclusiveError if the adapter does not respond.
+    """
+    cluster = AdapterCluster(adapter, setup, "properties")
+    can = cluster.can
+    if "change" not in can:
+        with suppress(AdapterError):  # it may know nothing of spares
+            trial = AdapterCluster(adapter, setup.resized(len(setup.members), 1), "nothing")
+            # If the library fails here, it has the request, and the suite must report the failure.
+            if trial.execute_at("change", trial.servers[0], member=trial.servers[-1], to="voter"):
+                can |= {"change"}
+    network, durability = cluster.validator.assumptions
+    durability = DURABILITY[True] if "pending_writes" in can else durability
+    return Capabilities(
+        cluster.implementation, cluster.network, can, (network, durability), cluster.declared_options, cluster.cannot
+    )

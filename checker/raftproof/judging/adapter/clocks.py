@@ -1,0 +1,87 @@
+"""The model of time: how long each input takes, how far clocks may drift apart, and which timer a tick has fired."""
+
+from collections.abc import Iterable
+from typing import Literal
+
+from raftproof.judging.adapter.protocol import DeclaredClock, EventKind
+from raftproof.oracle.steps import PreVote, RequestVote, TraceState, TraceStep
+
+TimerKind = Literal["timeout", "heartbeat", "check_quorum"]
+
+UNITS_PER_TICK = 1_000_000
+"""Leads are whole numbers, so that rounding errors cannot add up to a tick."""
+
+ASSUMED_CLOCK = DeclaredClock(heartbeat_ticks=1, min_election_ticks=2, max_election_ticks=10)
+"""The clock of a run in which the library's own timers do not run. Its unit is the heartbeat interval."""
+
+MAX_AWAITED_TIMEOUTS = 4
+"""A "timeout" that consists of ticks waits for a campaign for this many of the longest election timeouts."""
+
+
+def duration_of(do: EventKind, clock: DeclaredClock) -> int:
+    """Return the number of ticks that an input takes on the clock of its server."""
+    match do:
+        case "tick":
+            return 1
+        case "heartbeat":
+            return clock.heartbeat_ticks
+        case "timeout" | "check_quorum":
+            return clock.max_election_ticks
+    return 0
+
+
+class DriftingClocks:
+    """Keeps the clocks of the running servers within a drift d.
+
+    The *lead* of A over B grows by 1 with each tick of A, and falls by 1 + d with each tick of B, but not below 0. A
+    may tick only while all its leads are below 1 + d. So in any interval in which B ticks k times, A ticks fewer than
+    (k + 1)(1 + d) + 1 times. Because the cluster enforces this for each event, shrinking cannot make a clock illegal.
+
+    Attributes:
+        order: The running servers, sorted by their last tick. It is always legal to tick them in this order.
+    """
+
+    def __init__(self, servers: Iterable[str], max_drift: float) -> None:
+        self.order = list(servers)
+        self._allowance = int((1 + max_drift) * UNITS_PER_TICK)
+        self._leads: dict[tuple[str, str], int] = {}
+
+    def may_tick(self, server: str) -> bool:
+        return all(self._leads.get((server, other), 0) < self._allowance for other in self.order)
+
+    def tick(self, server: str) -> None:
+        leads = self._leads
+        self.order.remove(server)
+        for other in self.order:
+            leads[server, other] = leads.get((server, other), 0) + UNITS_PER_TICK
+            leads[other, server] = max(0, leads.get((other, server), 0) - self._allowance)
+        self.order.append(server)
+
+    def stop(self, server: str) -> None:
+        """Stop the clock of a crashed or paused server, so that it no longer holds back the others."""
+        self.order = [other for other in self.order if other != server]
+        self._leads = {pair: lead for pair, lead in self._leads.items() if server not in pair}
+
+    def restart(self, server: str) -> None:
+        self.order.append(server)
+
+
+def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
+    """Return the timer that has fired in the step of a tick or a timer, or None if the step shows none."""
+    after = step.state
+    if before.role == "leader":
+        if after.role != "leader":
+            return None if step.failed_call else "check_quorum"
+        return "heartbeat" if step.sends else None
+    # A candidate can win at a timer, too, if it waits until all its calls have ended.
+    is_new_role = after.role != before.role and (before.role, after.role) != ("candidate", "leader")
+    has_new_campaign = after.role != "follower" and (is_new_role or after.term != before.term)
+    asks_for_votes = any(isinstance(message, RequestVote | PreVote) for message in step.sends)
+    return "timeout" if has_new_campaign or (asks_for_votes and not step.failed_call) else None
+
+
+def has_timed_out(step: TraceStep, before: TraceState) -> bool:
+    """Return whether the step of a tick shows that the election timer has expired. A repeated vote request does not."""
+    is_same_campaign = before.role == step.state.role == "candidate" and before.term == step.state.term
+    is_retry = is_same_campaign and not any(isinstance(message, PreVote) for message in step.sends)
+    return infer_timer(step, before) in ("timeout", "check_quorum") and not is_retry

@@ -1,0 +1,90 @@
+"""Defines a duty: a rule that examines one turn of a server, and says whether an action was due and was taken."""
+
+import inspect
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Literal, NamedTuple
+
+from raftproof.judging.adapter.duties.leadership import TermInOffice
+from raftproof.judging.adapter.duties.memory import ServerMemory
+from raftproof.judging.adapter.duties.turns import Input, ObservedTurn
+
+
+@dataclass(kw_only=True)
+class Turn(ObservedTurn):
+    """Everything that a duty can examine: a turn, and its server's `memory` as it was before that turn."""
+
+    memory: ServerMemory
+
+    @property
+    def leadership(self) -> TermInOffice:
+        """What is known about the server's current term as leader. Only the duties of leaders may use this."""
+        assert self.memory.leadership is not None
+        return self.memory.leadership
+
+
+class Due(NamedTuple):
+    """One occasion on which a duty has fallen due.
+
+    Attributes:
+        is_met: Whether the server has done what it had to.
+        peer: The other server that is concerned, if there is one.
+        is_met_later: An optional test for later turns. If a turn within the next few heartbeat rounds passes the
+            test, the duty counts as met.
+    """
+
+    is_met: bool
+    peer: str | None = None
+    is_met_later: Callable[[Turn], bool] | None = None
+
+
+Rule = Callable[[Turn], Iterator[Due]]
+
+Subject = Literal["leader", "other", "any"]
+"""The servers that have a duty, by their role at the start of a turn."""
+
+
+@dataclass(frozen=True, eq=False)
+class Duty:
+    """A named rule.
+
+    Attributes:
+        rule: A function that yields the occasions on which the duty falls due in a turn. The duty takes its name and
+            its description from this function.
+        subject: The servers that have the duty.
+        inputs: The inputs at which the duty can fall due. If empty, it can fall due at any input.
+        neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
+        source: Where the Raft paper or the thesis demands the duty.
+        laws: The laws of our liveness proof that the duty stands for.
+        waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.
+    """
+
+    rule: Rule
+    subject: Subject
+    inputs: Collection[Input]
+    neglect: str
+    source: str
+    laws: tuple[str, ...]
+    waits_for_disk: bool
+
+    @cached_property
+    def name(self) -> str:
+        return self.rule.__name__.replace("_", "-")
+
+    @property
+    def demand(self) -> str:
+        """What a server must do, in one sentence."""
+        return (inspect.getdoc(self.rule) or "").partition("\n\n")[0].replace("\n", " ")
+
+
+def duty(
+    subject: Subject,
+    *inputs: Input,
+    neglect: str,
+    source: str,
+    laws: tuple[str, ...] = (),
+    waits_for_disk: bool = True,
+) -> Callable[[Rule], Duty]:
+    """Return a decorator that turns a rule into a `Duty`. The arguments become the attributes of the duty."""
+    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, waits_for_disk)

@@ -1,0 +1,273 @@
+"""The duties of candidates and voters."""
+
+from collections.abc import Iterator
+
+from raftproof.judging.adapter.duties.definition import Due, Turn, duty
+from raftproof.judging.adapter.duties.history import FROM_LEADER, TO_LEADER, VOTE_REQUESTS, VOTES
+from raftproof.judging.adapter.duties.memory import is_grant
+from raftproof.oracle import steps as msg
+
+AWAITED_VOTE = {"pre-candidate": msg.PreVoteResponse, "candidate": msg.RequestVoteResponse}
+
+# Candidates
+
+
+@duty(
+    "other",
+    "timeout",
+    neglect="does not campaign at its election timeout",
+    source="Figure 2",
+    laws=("campaigns_when_it_must",),
+)
+def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
+    """A voter whose election timer expires begins a campaign."""
+    if turn.before.may_campaign:
+        asks_for_votes = any(isinstance(message, VOTE_REQUESTS) for message in turn.sends)
+        yield Due(turn.begins_campaign or asks_for_votes or turn.is_elected)
+
+
+@duty(
+    "other",
+    neglect="begins a campaign without an election timeout or a transfer",
+    source="Figure 2",
+    laws=("advances_for_a_reason",),
+)
+def campaign_for_a_reason(turn: Turn) -> Iterator[Due]:
+    """A voter campaigns only at an election timeout, or because its leader asks it to."""
+    may_time_out = turn.input == "timeout" or (turn.duration and turn.history.has_ticks)
+    has_reason = may_time_out or turn.input in (msg.TimeoutNow, msg.PreVoteResponse)
+    if not has_reason and turn.is_steady_voter(turn.server) and not turn.may_be_sole_voter:
+        yield Due(not turn.begins_campaign)
+
+
+@duty(
+    "other",
+    "timeout",
+    "tick",
+    neglect="enters a new term without asking for pre-votes, although PreVote is on",
+    source="thesis 9.6",
+)
+def ask_before_a_new_term(turn: Turn) -> Iterator[Due]:
+    """With PreVote, a server asks for pre-votes before it enters a new term."""
+    if turn.history.options.pre_vote and turn.begins_campaign and not turn.may_be_sole_voter:
+        yield Due(turn.after.term == turn.before.term)
+
+
+@duty(
+    "other",
+    "timeout",
+    "tick",
+    msg.TimeoutNow,
+    neglect="campaigns, although it has not applied a committed membership change",
+    source="thesis 4.1",
+)
+def apply_changes_before_campaigning(turn: Turn) -> Iterator[Due]:
+    """A server that uses a configuration only once it is applied does not campaign while a committed one is waiting."""
+    server = turn.before
+    committed = [members for index, members in server.changes if index <= server.state.commit][-1]
+    is_outdated = server.state.configuration is not None and not server.state.configuration.has_voters_of(committed)
+    if is_outdated and server.has_change_in(turn.after.applied, server.state.commit):
+        yield Due(not turn.begins_campaign)
+
+
+@duty(
+    "other",
+    neglect="campaigns without asking server {peer}, which is a voter",
+    source="Figure 2",
+    laws=("campaigns_when_it_must",),
+)
+def ask_all_voters(turn: Turn) -> Iterator[Due]:
+    """A server that campaigns asks every other voter."""
+    if turn.begins_campaign and turn.after.role != "leader" and turn.is_steady_voter(turn.server):
+        for peer in turn.others:
+            if all(members.is_voter(peer) for members in turn.after.configurations):
+                yield Due(turn.sends_to(peer), peer)
+
+
+@duty(
+    "other",
+    *VOTES,
+    neglect="does not advance, although a quorum has granted its requests",
+    source="Figure 2",
+    laws=("counts_votes",),
+)
+def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
+    """With the votes of a quorum, a candidate becomes leader; with their pre-votes, a pre-candidate a candidate."""
+    campaign = turn.memory.campaign
+    if campaign and turn.input is AWAITED_VOTE.get(turn.before.role) and campaign.is_granted_by(turn.delivery):
+        granted = {*campaign.granted, turn.message.sender}
+        if turn.before.is_voter(turn.server) and turn.before.is_quorum(granted):
+            yield Due(turn.after.role not in (turn.before.role, "follower"), turn.sender)
+
+
+@duty(
+    "other",
+    msg.PreVoteResponse,
+    neglect="enters a new term, although no quorum has granted it a pre-vote in this round",
+    source="thesis 9.6",
+    laws=("waits_for_a_quorum", "counts_only_granted_pre_votes"),
+)
+def wait_for_pre_votes(turn: Turn) -> Iterator[Due]:
+    """A pre-candidate becomes a candidate only with the pre-votes of a quorum, all received since it has asked."""
+    campaign = turn.memory.campaign
+    if campaign and turn.before.role == "pre-candidate" and turn.after.role in ("candidate", "leader"):
+        granted = campaign.maybe_granted | ({turn.message.sender} if is_grant(turn.message) else set())
+        yield Due(turn.before.may_be_quorum(granted) or turn.after.may_be_quorum(granted), turn.sender)
+
+
+@duty(
+    "other",
+    *VOTES,
+    *TO_LEADER,
+    "heartbeat",
+    "propose",
+    "read",
+    neglect="gives up a campaign that it can still win",
+    source="Figure 2",
+    laws=("counts_votes",),
+)
+def keep_campaigning(turn: Turn) -> Iterator[Due]:
+    """A campaign goes on until it is decided, a leader or a newer term appears, or the election timer expires."""
+    campaign, before, after = turn.memory.campaign, turn.before, turn.after
+    if campaign and before.role in AWAITED_VOTE and before.is_voter(turn.server) and after.term == before.term:
+        refused = campaign.refused | ({turn.sender} if turn.input in VOTES and not is_grant(turn.message) else set())
+        if before.is_quorum(turn.history.views.keys() - refused):
+            yield Due(after.role != "follower", turn.sender)
+
+
+# Voters
+
+
+def deserves_vote(turn: Turn) -> bool:
+    """Return whether a vote request is for a newer term, and shows an up-to-date log."""
+    request, voter = turn.message, turn.before
+    assert isinstance(request, VOTE_REQUESTS)
+    is_up_to_date = (request.last_term, request.last_index) >= voter.log_position
+    return request.term > voter.term and is_up_to_date
+
+
+def may_hear_leader(turn: Turn) -> bool:
+    """Return whether the server may ignore candidates because it has a leader, or is one (thesis 4.2.3)."""
+    lease_tick, clock = turn.memory.lease_tick, turn.history.clock
+    if turn.before.role == "leader" or turn.event.hears_leader:
+        return True
+    if turn.history.options.ticks:
+        return lease_tick is not None and turn.at.tick - lease_tick <= clock.max_election_ticks
+    return lease_tick is not None and "hears_leader" not in turn.history.can
+
+
+def grants_vote(turn: Turn) -> bool:
+    return any(is_grant(message) and message.to == turn.sender for message in turn.sends)
+
+
+@duty(
+    "other",
+    *VOTE_REQUESTS,
+    neglect="does not grant the request of server {peer}, although its vote is free and it has no leader",
+    source="Figure 2",
+    laws=("grants_its_vote",),
+)
+def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
+    """A voter without a leader grants its free vote, or a pre-vote, to a voter whose log is up to date."""
+    are_voters = turn.before.is_voter(turn.server) and turn.before.is_voter(turn.message.sender)
+    if are_voters and deserves_vote(turn) and not may_hear_leader(turn):
+        yield Due(grants_vote(turn), turn.sender)
+
+
+@duty(
+    "other",
+    *VOTE_REQUESTS,
+    neglect="does not grant the request of server {peer}, which takes it for a voter",
+    source="thesis 4.1",
+    laws=("grants_its_vote",),
+)
+def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
+    """A learner or a new server grants its vote like a voter, because it may not know yet that it has become one."""
+    is_asked = not turn.before.may_be_voter(turn.server) and turn.before.is_voter(turn.message.sender)
+    if is_asked and deserves_vote(turn) and not may_hear_leader(turn):
+        yield Due(grants_vote(turn), turn.sender)
+
+
+@duty(
+    "other",
+    *VOTE_REQUESTS,
+    neglect="does not grant the request of server {peer}, of whose addition it has not heard",
+    source="thesis 4.1",
+    laws=("grants_its_vote",),
+)
+def vote_for_an_unknown_server(turn: Turn) -> Iterator[Due]:
+    """A voter grants its vote also to a server that its log does not name yet."""
+    is_asked = turn.before.is_voter(turn.server) and turn.before.is_unknown(turn.message.sender)
+    if is_asked and deserves_vote(turn) and not may_hear_leader(turn):
+        yield Due(grants_vote(turn), turn.sender)
+
+
+@duty(
+    "any",
+    *VOTE_REQUESTS,
+    neglect="lets the campaign of server {peer} disturb a working leader",
+    source="thesis 4.2.3",
+)
+def ignore_disruptive_servers(turn: Turn) -> Iterator[Due]:
+    """A server that has just heard its leader, or that leads, neither votes for a candidate nor adopts its term."""
+    heard, clock = turn.memory.heard_leader, turn.history.clock
+    if turn.before.role == "leader":
+        heard = None if turn.leadership.was_asked_to_transfer else turn.leadership.answered_by_quorum(turn)
+    if heard and turn.delivery.reason == "timeout" and turn.message.term > turn.before.term:
+        is_recent = turn.history.has_ticks and turn.at.tick - heard.tick <= clock.heartbeat_ticks
+        if is_recent or turn.event.hears_leader:
+            yield Due(not grants_vote(turn) and turn.after.term == turn.before.term, turn.sender)
+
+
+# Terms
+
+
+@duty(
+    "any",
+    *FROM_LEADER,
+    *TO_LEADER,
+    *VOTES,
+    neglect="does not adopt the newer term of server {peer}",
+    source="Figure 2",
+    laws=("adopts_newer_term",),
+)
+def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
+    """A server adopts the newer term of a leader, and that of a response which it is waiting for."""
+    message, server = turn.message, turn.before
+    is_awaited = turn.input in TO_LEADER if server.role == "leader" else turn.input is AWAITED_VOTE.get(server.role)
+    if message.term > server.term and server.is_member(message.sender) and server.is_member(turn.server):
+        is_refusal = is_awaited and not is_grant(message)
+        if turn.input in FROM_LEADER or (is_refusal and turn.answered_request):
+            yield Due(turn.after.term >= message.term, turn.sender)
+
+
+@duty(
+    "any",
+    msg.AppendEntries,
+    msg.Heartbeat,
+    neglect="does not tell server {peer}, a leader of an older term, that it is deposed",
+    source="Figure 2",
+    laws=("follows_its_leader",),
+)
+def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
+    """A server answers a leader of an older term with its own term."""
+    if turn.message.term < turn.before.term and turn.before.is_member(turn.message.sender):
+        yield Due(tells_its_term(turn), turn.sender)
+
+
+@duty(
+    "any",
+    msg.PreVote,
+    neglect="does not tell server {peer}, a pre-candidate of an older term, the newer term",
+    source="thesis 9.6",
+    laws=("tells_an_old_candidate",),
+)
+def answer_an_old_candidate(turn: Turn) -> Iterator[Due]:
+    """A server without a leader answers a request for a pre-vote in an older term with its own term."""
+    is_known = turn.before.is_voter(turn.message.sender) and turn.before.is_voter(turn.server)
+    if turn.message.term < turn.before.term and is_known and not may_hear_leader(turn):
+        yield Due(tells_its_term(turn), turn.sender)
+
+
+def tells_its_term(turn: Turn) -> bool:
+    return any(message.to == turn.sender and message.term >= turn.before.term for message in turn.sends)

@@ -1,0 +1,219 @@
+"""Check the duties during a run: divide the events into turns, apply the rules, and count the results."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import NamedTuple
+
+from raftproof.judging.adapter.clocks import duration_of
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.duties.definition import Due, Duty, Turn
+from raftproof.judging.adapter.duties.history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
+from raftproof.judging.adapter.duties.memory import ServerMemory
+from raftproof.judging.adapter.duties.turns import Input
+from raftproof.judging.adapter.duties.views import ReportedServer
+from raftproof.judging.adapter.protocol import ClusterEvent
+from raftproof.oracle import steps as msg
+
+GRACE_ROUNDS = 2
+"""How many heartbeat rounds a leader may take to append a request. It may batch writes, or first check on a learner."""
+
+ROUTINE_INPUTS = ("heartbeat", "tick", "read", "apply", *TO_LEADER)
+
+DutyCounts = Counter[tuple[str, bool, bool]]
+"""How often duties fell due, keyed by the duty's name, whether it was promised for the run, and whether it was met."""
+
+
+class Neglect(NamedTuple):
+    """A duty that was not met.
+
+    Attributes:
+        event: The input at which the duty fell due.
+        position: The position in the run of the event after which the duty was overdue.
+        is_promised: Whether the adapter has promised the duty, which makes the neglect a deviation.
+    """
+
+    duty: Duty
+    event: ClusterEvent
+    peer: str | None
+    position: int
+    is_promised: bool
+
+    def __str__(self) -> str:
+        return f"server {self.event.server} {self.duty.neglect.format(peer=self.peer)}"
+
+
+@dataclass
+class GracePeriod:
+    """Extra time for a leader to meet a duty that it did not meet in the turn when the duty fell due."""
+
+    duty: Duty
+    due: Due
+    began: Turn
+    round_start: int | None = None
+    rounds: int = 0
+
+    def count_round(self, turn: Turn) -> None:
+        """Count the heartbeat round that ends in this turn, if both a quorum and the concerned member have answered."""
+        if turn.is_heartbeat:
+            link = turn.leadership.links.get(self.due.peer or "")
+            answers = [turn.leadership.answered_by_quorum(turn), *([link.answered] if link else [])]
+            if self.round_start is not None:
+                self.rounds += all(answer and answer.position >= self.round_start for answer in answers)
+            self.round_start = turn.at.position
+
+
+@cache
+def duties_at(input: Input, is_leader: bool, waits_for_disk: bool) -> list[Duty]:
+    subjects = ("any", "leader" if is_leader else "other")
+    duties = (duty for duty in DUTIES.values() if duty.subject in subjects and duty.waits_for_disk == waits_for_disk)
+    return [duty for duty in duties if input in duty.inputs or not duty.inputs]
+
+
+class DutyMonitor:
+    """Checks all duties in one run, whether or not they are promised.
+
+    Attributes:
+        counts: How often each duty fell due.
+        neglects: All neglects, in their order.
+    """
+
+    def __init__(self, history: RunHistory, promises: Collection[str]) -> None:
+        self.history = history
+        self.counts: DutyCounts = Counter()
+        self.neglects: list[Neglect] = []
+        self._promises = promises
+        self._position = -1
+        self._memories: dict[str, ServerMemory] = {}
+        self._ticks: Counter[str] = Counter()
+        self._open_turns: dict[str, Turn] = {}
+        self._grace_periods: dict[str, GracePeriod] = {}
+        self._delivered: set[object] = set()
+        self._removed: set[str] = set()
+        """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
+
+    def begin(self, views: Mapping[str, ReportedServer], steps: Sequence[msg.TraceStep]) -> None:
+        self.history.views.update(views)
+        self._memories = {server: ServerMemory(lease_tick=0, timer_tick=0) for server in views}
+        self.history.add_outputs(steps, RunTime(self._position, 0))
+
+    def has_open_requests(self, leader: str) -> bool:
+        """Return whether `leader` may have unfinished client requests that need a few more heartbeat rounds."""
+        leadership = self._memories[leader].leadership
+        has_reads = leadership is not None and bool(leadership.reads)
+        return has_reads or leader in self._grace_periods or leader in self._open_turns
+
+    def observe(
+        self,
+        position: int,
+        event: ClusterEvent,
+        message: msg.Message | None,
+        steps: Sequence[msg.TraceStep],
+        view: ReportedServer,
+    ) -> None:
+        """Record the event at `position` in the run, and check the duties that fall due.
+
+        `message` is the delivered message, `steps` are the reported steps, and `view` is the server's state after them.
+        """
+        self._position = position
+        server, history = event.server, self.history
+        self._ticks[server] += duration_of(event.do, history.clock)
+        turn = self._open_turns.pop(server, None)
+        if turn is None or event.do not in ("sync", "complete"):
+            if turn is not None:
+                turn.is_clear = False
+                self._end_turn(turn)
+            turn = self._begin_turn(event, message, steps)
+        history.views[server] = view
+        turn.add(steps, view)
+        history.add_outputs(steps, turn.at)
+        if view.was_removed(server) and not (view.role == "leader" and view.may_be_voter(server)):
+            self._removed.add(server)
+            turn.is_clear &= turn.before.role == "leader"
+        if turn.begins_campaign or event.do == "timeout":
+            history.campaigned[server] = position
+        if event.do in ("crash", "restart", "fail") or event.crash_after is not None:
+            self._forget(turn)
+            return
+        if turn.has_arrived and turn.at.position == position:
+            self._check(turn, waits_for_disk=False)
+        if view.pending:
+            self._open_turns[server] = turn
+        else:
+            self._end_turn(turn)
+
+    def _begin_turn(self, event: ClusterEvent, message: msg.Message | None, steps: Sequence[msg.TraceStep]) -> Turn:
+        server, history = event.server, self.history
+        history.has_transfers |= event.do == "transfer"
+        view, memory = history.views[server], self._memories[server]
+        received = history.record_of(message) if message else None
+        # A transport with connections drops the messages that were sent before their receiver started.
+        is_dropped = received is not None and received.at.position < history.started[server]
+        is_dropped |= received is not None and not steps and "unreachable" in history.can  # its call has ended
+        is_stopped = server in history.down or server in self._removed or not (steps or view.is_member(server))
+        is_unknown_leader = view.role == "leader" and memory.leadership is None  # a sole voter may start as one
+        has_arrived = not (is_dropped or is_stopped or is_unknown_leader)
+        is_repeated = message is not None and message.id in self._delivered
+        if message is not None:
+            self._delivered.add(message.id)
+        at = RunTime(self._position, self._ticks[server])
+        is_clear = has_arrived and not view.pending
+        return Turn(event, at, received, is_repeated, has_arrived, is_clear, history, view, view, memory=memory)
+
+    def _forget(self, turn: Turn) -> None:
+        """Reset the memory of a server that crashes, restarts, or may stop because a write has failed."""
+        server, history = turn.server, self.history
+        self._memories[server] = ServerMemory(lease_tick=turn.at.tick, timer_tick=turn.at.tick)
+        self._grace_periods.pop(server, None)
+        history.started[server] = self._position
+        if turn.event.do == "restart" and turn.event.crash_after is None:
+            history.down.discard(server)
+        else:
+            history.down.add(server)
+
+    def _end_turn(self, turn: Turn) -> None:
+        grace = self._grace_periods.pop(turn.server, None)
+        # After any other input, such as a timeout or a transfer, the leader may have a reason to refuse.
+        if grace and turn.is_clear and turn.stays_leader and turn.input in (grace.began.input, *ROUTINE_INPUTS):
+            self._continue_grace(grace, turn)
+        if turn.is_clear:
+            self._check(turn, waits_for_disk=True)
+        turn.memory.note(turn)
+        if turn.is_clear:
+            self._explain_messages(turn)
+
+    def _check(self, turn: Turn, waits_for_disk: bool) -> None:
+        for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
+            for due in duty.rule(turn):
+                if due.is_met or due.is_met_later is None or turn.refused:
+                    self._count(duty, due, turn)
+                else:
+                    self._grace_periods.setdefault(turn.server, GracePeriod(duty, due, turn))
+
+    def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
+        assert grace.due.is_met_later is not None
+        is_met = grace.due.is_met_later(turn)
+        grace.count_round(turn)
+        if is_met or grace.rounds == GRACE_ROUNDS:
+            self._count(grace.duty, grace.due._replace(is_met=is_met), grace.began)
+        else:
+            self._grace_periods[turn.server] = grace
+
+    def _count(self, duty: Duty, due: Due, turn: Turn) -> None:
+        is_promised = duty.name in self._promises
+        self.counts[duty.name, is_promised, due.is_met] += 1
+        if not due.is_met:
+            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised))
+
+    def _explain_messages(self, turn: Turn) -> None:
+        """Record what caused each message that a clear turn sends, and mark the received message as handled."""
+        if turn.received:
+            turn.received.is_handled = True
+        for message in turn.sends:
+            sent = self.history.record_of(message)
+            sent.is_explained, sent.cause = True, None if turn.is_repeated else turn.received
+            if isinstance(message, msg.Other) and turn.before.role != "leader":
+                sent.request = turn.request
+            elif isinstance(message, VOTE_REQUESTS) and turn.memory.campaign:
+                sent.reason = turn.memory.campaign.reason

@@ -1,0 +1,101 @@
+"""The *ingredients* of a run: whatever is unusual about its cluster and its events, such as a restart or an option.
+
+A shrunk schedule has only the ingredients that its fault needs. Baselines store their names.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from raftproof.judging.adapter.cluster import Executed
+from raftproof.judging.adapter.protocol import MODES, ClusterSetup, EventKind
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.oracle.steps import Other
+
+RESTART = "a restart"
+
+UNUSUAL_EVENTS: Mapping[EventKind, str] = {
+    "crash": RESTART,
+    "restart": RESTART,
+    "change": "a membership change",
+    "change_voters": "a membership change",
+    "compact": "a snapshot",
+    "transfer": "a transfer",
+    "fail": "a failed write",
+    "pause": "a paused process",
+    "unreachable": "a failed call",
+}
+
+SERVER_DOWN = "a server that stays down"
+
+
+def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[str] | None = None) -> frozenset[str]:
+    """Return the ingredients of some events, and of a recovery without the servers in `down`."""
+    ingredients = {mode.title for name, mode in MODES.items() if getattr(setup.options, name)}
+    ingredients.update(option_title(name) for name, _ in setup.options.library)
+    sizes = {len(setup.members)}
+    for executed in run:
+        ingredients.update(ingredients_of_event(executed))
+        entries = (entry for step in executed.steps if step.log for entry in step.log.entries)
+        sizes.update(len(entry.configuration.voters) for entry in entries if entry.configuration)
+    if down:
+        ingredients.add(SERVER_DOWN)
+    return frozenset(ingredients.union(*map(ingredients_of_size, sizes)))
+
+
+def ingredients_of_size(voters: int) -> list[str]:
+    if voters % 2 == 0:
+        return ["an even number of voters"]
+    return ["a single voter"] if voters == 1 else []
+
+
+def option_title(name: str) -> str:
+    return f"the option {name}"
+
+
+def ingredients_of_event(executed: Executed) -> Iterator[str]:
+    """Yield what is unusual about an event. A repeated, late or failed message counts only if it has an effect."""
+    event, before, steps = executed.event, executed.before, executed.steps
+    if event.do in UNUSUAL_EVENTS:
+        yield UNUSUAL_EVENTS[event.do]
+    if event.crash_after is not None:
+        yield RESTART
+    if event.do == "change_voters":
+        yield "joint consensus"
+    if event.do == "read" and before.role != "leader":
+        yield "a read at a follower"
+    if event.to == "learner" and not any(step.refused for step in steps):
+        yield "a learner"
+        if before.configuration and event.member in before.configuration.voters:
+            yield "a demotion"
+    if any(step.failed_call and step.state != before for step in steps):
+        yield UNUSUAL_EVENTS["unreachable"]
+    yield from ingredients_of_delivery(executed)
+
+
+def ingredients_of_delivery(executed: Executed) -> Iterator[str]:
+    before, message, steps = executed.before, executed.message, executed.steps
+    if message is not None:
+        has_effect = any(step.state != before for step in steps)
+        # A forwarded request may have the term 0, and change only state that no step reports.
+        is_handled_request = type(message) is Other and any(step.sends for step in steps)
+        if executed.is_duplicate and (has_effect or is_handled_request):
+            yield "a repeated message"
+        if has_effect and 0 < message.term < before.term:
+            yield "a message of an older term"
+
+
+def without_ingredient(schedule: Schedule, run: Sequence[Executed], ingredient: str) -> Schedule | None:
+    """Return a schedule without an ingredient of its run, or None if the ingredient cannot simply be left out."""
+    options = schedule.setup.options
+    modes = {name: False for name, mode in MODES.items() if mode.title == ingredient}
+    library = tuple(option for option in options.library if option_title(option[0]) != ingredient)
+    events = []
+    for executed in run[: len(schedule.events)]:
+        if ingredient == RESTART and executed.event.crash_after is not None:
+            events.append(replace(executed.event, crash_after=None))
+        elif ingredient not in ingredients_of_event(executed):
+            events.append(executed.event)
+    setup = schedule.setup._replace(options=replace(options, library=library, **modes))
+    plainer = Schedule(setup, tuple(events), () if ingredient == SERVER_DOWN else schedule.down)
+    return None if plainer == schedule else plainer

@@ -1,0 +1,114 @@
+"""The *story* of a run: its steps as all reports number them.
+
+Each step that the adapter has reported is a step of the story, except the first start of each server. So is each
+request without a reported step, such as a crash, because a reader must see it. Only idle ticks are left out, and the
+idle heartbeat intervals of a recovery.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import count
+from typing import NamedTuple
+
+from raftproof.judging.adapter.cluster import NEW_SERVER, AdapterCluster, Executed
+from raftproof.judging.adapter.recovery import Standstill
+from raftproof.judging.judgement import Deviation
+from raftproof.oracle.steps import InstallSnapshot, Message, TracedEntry, TraceState, TraceStep
+
+Log = tuple[TracedEntry, ...]
+
+
+class StoryStep(NamedTuple):
+    """A step of a story.
+
+    Attributes:
+        number: Its number, from 1. The first starts of the servers have the number 0.
+        request: The number of its request in the run, from 1, or 0 for the beginning of the run.
+        reported: What the adapter has reported, if anything.
+        before: The server's state before the step.
+        old_log: The server's log before the step, and `log` is its log after the step.
+        idle_ticks: The server's ticks without a visible effect since its previous step.
+    """
+
+    number: int
+    request: int
+    executed: Executed
+    reported: TraceStep | None
+    before: TraceState
+    old_log: Log
+    log: Log
+    deviations: Sequence[Deviation]
+    idle_ticks: int = 0
+
+    @property
+    def server(self) -> str:
+        return self.reported.server if self.reported else self.executed.event.server
+
+    @property
+    def after(self) -> TraceState:
+        return self.reported.state if self.reported else self.before
+
+    @property
+    def received(self) -> Message | None:
+        return self.reported.message if self.reported else None
+
+    @property
+    def sends(self) -> Sequence[Message]:
+        return self.reported.sends if self.reported else ()
+
+
+def logs_after(steps: Iterable[TraceStep]) -> Iterator[Log]:
+    """Yield the whole log of each step's server after that step."""
+    logs: dict[str, Log] = {}
+    committed: Log = ()
+    for step in steps:
+        log = logs.get(step.server, ())
+        if step.log is not None:
+            log = log[: step.log.keep] + step.log.entries
+        elif type(step.message) is InstallSnapshot and step.state.commit == step.state.last == step.message.index:
+            log = committed[: step.state.last] or log  # a step need not report the entries of a snapshot
+        logs[step.server] = log = log[: step.state.last]
+        committed = max(committed, log[: step.state.commit], key=len)
+        yield log
+
+
+def story_of(cluster: AdapterCluster, requests: int, standstill: Standstill | None = None) -> list[StoryStep]:
+    """Return the story of the first requests of a run. It begins with the steps that have the number 0."""
+    story: list[StoryStep] = []
+    reported = enumerate(zip(cluster.steps, logs_after(cluster.steps), strict=True))
+    states: dict[str, TraceState] = {}
+    logs: dict[str, Log] = {}
+    idle_ticks: Counter[str] = Counter()
+    numbers = count(1)
+    cause = standstill.cause if standstill else None
+
+    def add(request: int, executed: Executed, step: TraceStep | None, log: Log, guards: Sequence[Deviation]) -> None:
+        server = step.server if step else executed.event.server
+        number = next(numbers) if server in states else 0
+        before, ticks = states.get(server, NEW_SERVER), idle_ticks.pop(server, 0)
+        story.append(StoryStep(number, request, executed, step, before, logs.get(server, ()), log, guards, ticks))
+        states[server], logs[server] = step.state if step else before, log
+
+    for request, executed in enumerate([cluster.start, *cluster.executed[:requests]]):
+        server = executed.event.server
+        for _ in executed.steps:
+            position, (step, log) = next(reported)
+            add(request, executed, step, log, cluster.step_deviations.get(position, ()))
+        neglects = [deviation for deviation in executed.deviations if deviation.is_neglect]
+        if cause and cause.position + 1 == request and not cause.is_promised:
+            neglects.append(cluster.deviation_of(cause))
+        if not executed.steps:
+            is_in_recovery = standstill is not None and request > standstill.start
+            if executed.event.do == "tick" and not neglects and request < requests:
+                idle_ticks[server] += 1
+                continue
+            if executed.event.do == "heartbeat" and is_in_recovery and not neglects:
+                continue
+            add(request, executed, None, logs[server], ())
+        story[-1] = story[-1]._replace(deviations=[*story[-1].deviations, *neglects])
+    return sorted(story, key=lambda step: step.number)
+
+
+def steps_until(story: Sequence[StoryStep], request: int) -> int:
+    """Return the number of steps up to the end of a request."""
+    return max(step.number for step in story if step.request <= request)

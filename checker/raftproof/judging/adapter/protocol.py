@@ -1,0 +1,370 @@
+"""The protocol between raftproof and an adapter; docs/reference/adapter-protocol.md describes it."""
+
+from collections.abc import Collection, Mapping, Sequence
+from pathlib import PurePath
+from typing import Annotated, Any, Literal, NamedTuple, Protocol
+
+import msgspec
+
+from raftproof.common.errors import RaftproofError
+from raftproof.common.wording import counted
+from raftproof.judging.adapter.tracebacks import is_failure_helper
+from raftproof.model import Network
+from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep, WriteEvent
+
+OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters", "apply", "tick", "unreachable"]
+"""The requests that an adapter gets only if it has declared them."""
+
+PauseKind = Literal["pause", "resume"]
+"""In a run with ticks, a paused process gets no inputs and no ticks. These events need no request to the adapter."""
+
+EventKind = Literal[
+    "timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind, WriteEvent, PauseKind
+]
+Capability = Literal[
+    "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
+    "lease_free_reads", "play", "own_timers", OptionalKind,
+]  # fmt: skip
+Membership = Literal["voter", "learner", "removed"]
+
+BEGIN = 0
+"""The number of the request that begins a run; the source of the messages sent there."""
+
+
+class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The fields of "begin" that set options of the library. An adapter declares those that it knows."""
+
+    pre_vote: bool = False
+    batch: int | None = None
+    """The maximum number of entries in one AppendEntries."""
+    pending_writes: bool = False
+    """Whether writes wait for the requests "sync", "complete" and "fail". Otherwise they complete within their step."""
+    lagging_apply: bool = False
+    """Whether committed entries wait for the request "apply". Otherwise they are applied as soon as they commit."""
+    ticks: bool = False
+    """Whether the library's own timers run, driven by the request "tick". Otherwise requests fire them directly."""
+    library: tuple[tuple[str, int], ...] = ()
+    """The name and the value of each option that the adapter has declared, unless the option has its default."""
+
+    def describe(self) -> list[str]:
+        """Return the enabled modes and the library's options, as reports name them."""
+        modes = [mode.title for name, mode in MODES.items() if getattr(self, name)]
+        return [*modes, *(f"{name}={value}" for name, value in self.library)]
+
+
+class RunMode(NamedTuple):
+    """Describes one on/off field of `ClusterOptions`: the capability that it requires, and its name in reports."""
+
+    capability: Capability
+    title: str
+
+
+MODES: Mapping[str, RunMode] = {
+    "pre_vote": RunMode("pre_vote", "PreVote"),
+    "pending_writes": RunMode("pending_writes", "pending writes"),
+    "lagging_apply": RunMode("apply", "lagging state machines"),
+    "ticks": RunMode("tick", "ticks"),
+}
+
+DeclaredOptions = Mapping[str, Annotated[tuple[int, ...], msgspec.Meta(min_length=1)]]
+"""For each option of a library, the values that a run may draw. The first value is the default."""
+
+
+class DeclaredClock(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The timers of a library, in ticks."""
+
+    heartbeat_ticks: Annotated[int, msgspec.Meta(ge=1)]
+    min_election_ticks: Annotated[int, msgspec.Meta(ge=1)]
+    max_election_ticks: Annotated[int, msgspec.Meta(ge=1, le=1_000)]
+    max_drift: Annotated[float, msgspec.Meta(ge=0, le=10)] = 0.0
+    """How much faster one server's clock may run than another's: 0.2 means 20%."""
+
+    def __post_init__(self) -> None:
+        if not self.heartbeat_ticks < self.min_election_ticks <= self.max_election_ticks:
+            raise ValueError("expected heartbeat_ticks < min_election_ticks <= max_election_ticks")
+
+
+NO_OPTIONS = ClusterOptions()
+
+
+def single_entries(can: Collection[str]) -> ClusterOptions:
+    """Return options that limit each message to one entry, if the adapter supports such a limit.
+
+    Smaller messages give a test more points at which it can cut a link.
+    """
+    return ClusterOptions(batch=1 if "batch" in can else None)
+
+
+def server_names(count: int) -> tuple[str, ...]:
+    """Return the names of an adapter's servers, which the protocol, the reports and the options all use."""
+    return tuple(str(number) for number in range(1, count + 1))
+
+
+class ClusterSetup(NamedTuple):
+    """The start of a run: the initial members, the `spares` that can join later, and the seed for the library."""
+
+    members: tuple[str, ...] = ("1", "2", "3")
+    spares: tuple[str, ...] = ()
+    options: ClusterOptions = NO_OPTIONS
+    seed: int = 1
+    network: Network | None = None
+    """The faults that messages may have. By default, those that the adapter names."""
+    promises: tuple[str, ...] = ()
+    """The duties that count as promised, in addition to those that the adapter promises."""
+
+    @property
+    def servers(self) -> tuple[str, ...]:
+        return self.members + self.spares
+
+    def resized(self, members: int, spares: int = 0) -> "ClusterSetup":
+        """Return a copy of the setup with the given numbers of members and spares, named "1", "2" and so on."""
+        names = server_names(members + spares)
+        return self._replace(members=names[:members], spares=names[members:])
+
+    def request(self) -> dict[str, Any]:
+        request = {"do": "begin", "servers": list(self.members), "seed": self.seed}
+        if self.spares:
+            request["spares"] = list(self.spares)
+        request |= msgspec.to_builtins(self.options)
+        if request.pop("library", None):
+            request["options"] = dict(self.options.library)
+        return request
+
+    def __str__(self) -> str:
+        text = counted(len(self.members), "server")
+        if self.spares:
+            text += f" and {counted(len(self.spares), 'spare')}"
+        return ", ".join([text, *self.options.describe()])
+
+
+class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shrunk."""
+
+    number: int
+    """Its identity, from 1. It stays the same when earlier events are removed."""
+    do: EventKind
+    server: str
+
+    # A delivery names its message by origin, not by the adapter's id: of the messages that `sender` sent to `server`
+    # during the event `source`, the one at `position`.
+    sender: str | None = None
+    source: int = BEGIN
+    position: int = 0
+    message_type: str | None = None
+    """If shrinking has removed the source, a waiting message of this type on the same link stands in."""
+
+    data: str | None = None
+    """The value of a proposal or the name of a read, if a script has chosen it."""
+
+    # A change makes `member` a voter or a learner, or removes it. A transfer is to `member`, and "unreachable"
+    # fails the calls to `member`.
+    member: str | None = None
+    to: Membership | None = None
+
+    # "change_voters" adds and removes these voters at once.
+    add: tuple[str, ...] = ()
+    remove: tuple[str, ...] = ()
+
+    crash_after: int | None = None
+    """If set, the server crashes within the step, after this many effects: writes to disk and sent messages."""
+
+    hears_leader: bool = False
+    """Whether the receiver of a vote request has heard from a leader recently (thesis 4.2.3)."""
+
+    @property
+    def value(self) -> str:
+        """The value that a proposal appends, or the name of a read. By default, it is unique in the run."""
+        return self.data or f"{'r' if self.do == 'read' else 'w'}{self.number}"
+
+    def request(self, message_id: str | int | None = None) -> dict[str, Any]:
+        """Return the request for the adapter. A delivery needs the adapter's id of its message."""
+        if self.do == "deliver":
+            request: dict[str, Any] = {"do": self.do, "message": message_id}
+        else:
+            request = {"do": self.do, "server": self.server, **self._arguments()}
+        if self.hears_leader:
+            request["hears_leader"] = True
+        if self.crash_after is not None:
+            request["crash_after"] = self.crash_after
+        return request
+
+    def _arguments(self) -> dict[str, Any]:
+        match self.do:
+            case "propose":
+                return {"value": self.value}
+            case "read":
+                return {"read": self.value}
+            case "change":
+                return {"member": self.member, "to": self.to}
+            case "change_voters":
+                return {"add": list(self.add), "remove": list(self.remove)}
+            case "transfer" | "unreachable":
+                return {"member": self.member}
+        return {}
+
+
+class StackFrame(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A line of the traceback of a failure. `code` is its source text, if the kit can read it."""
+
+    file: str
+    line: int = 0
+    function: str = ""
+    code: str = ""
+    in_adapter: bool = False
+
+    @property
+    def place(self) -> str:
+        return f"{PurePath(self.file).name}:{self.line}"
+
+
+def without_helpers(traceback: tuple[StackFrame, ...]) -> tuple[StackFrame, ...]:
+    """Return a traceback that ends at the caller of any logger or assertion helper that has raised the failure."""
+    callers = traceback
+    while callers and is_failure_helper(callers[-1].function, callers[-1].file):
+        callers = callers[:-1]
+    # If the adapter has called such a function of the library, the failure is still the library's.
+    is_library_hidden = all(frame.in_adapter for frame in callers) and not all(frame.in_adapter for frame in traceback)
+    return traceback if is_library_hidden or not callers else callers
+
+
+def failure_text(error: str, traceback: Sequence[StackFrame]) -> str:
+    """Return the text of a failure, followed by where it was raised."""
+    if not traceback:
+        return error
+    return f"{error} (raised in the {'adapter' if traceback[-1].in_adapter else 'library'}, at {traceback[-1].place})"
+
+
+class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A response: `steps`, or `error` (the implementation failed), or `unsupported`.
+
+    The response to "begin" also has the name of the implementation, the header of its traces, and its optional
+    abilities.
+    """
+
+    steps: tuple[TraceStep, ...] | None = None
+    error: str | None = None
+    traceback: tuple[StackFrame, ...] = ()
+    """For an error: the calls that led to it, the outermost first."""
+    unsupported: str | None = None
+    implementation: str | None = msgspec.field(default=None, name="peer")
+    header: TraceHeader | None = None
+    can: tuple[Capability, ...] = ()
+    cannot: Mapping[Capability, str] = {}
+    """The reason for each capability that the user may expect, but that the kit could not provide."""
+    promises: tuple[str, ...] = ()
+    """The names of the duties that the library fulfils with the options of this run."""
+    options: DeclaredOptions = {}
+    clock: DeclaredClock | None = None
+    kit: str | None = None
+    """The language and the version of the kit that the adapter was built with."""
+
+
+class AdapterError(RaftproofError):
+    """Raised when an adapter breaks the protocol. This says nothing about the implementation behind it."""
+
+
+class UnsupportedSetupError(AdapterError):
+    """Raised when an adapter declines to begin a run with some setup."""
+
+    def __init__(self, adapter: str, setup: str, explanation: str) -> None:
+        self.reason = f"cannot begin a run with {setup}: {explanation}"
+        super().__init__(f"{adapter} {self.reason}")
+
+
+class StoppedError(Exception):
+    """Raised when an adapter exits or closes its output during a run. The error message says what happened.
+
+    `essence` is the part of the message that depends on neither the adapter's command nor the request.
+    """
+
+    def __init__(self, message: str, essence: str = "") -> None:
+        super().__init__(message)
+        self.essence = essence or message
+
+
+class Adapter(Protocol):
+    """An adapter, in this process or another. `name` is the command that started it."""
+
+    name: str
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        """Send a request, and return the response as plain JSON values.
+
+        Raises StoppedError if the adapter has stopped, and AdapterError if it breaks the protocol. Raises
+        NoResponseError after a timeout, which means that the adapter is slow or blocked.
+        """
+
+
+def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse:
+    """Send a request; return the response. Raises StoppedError, and AdapterError for an invalid response."""
+    said = adapter.ask(request)
+    try:
+        response = parse_response(said)
+        fault = fault_of(response, request)
+    except (msgspec.ValidationError, TypeError, RecursionError) as error:
+        fault = str(error)
+    if fault:
+        raise AdapterError(
+            f"{adapter.name}: invalid response to {shown(request)}: {fault}. The response: {shown(said)}"
+        )
+    return response
+
+
+def parse_response(said: Any) -> AdapterResponse:
+    try:
+        return msgspec.convert(said, AdapterResponse)
+    except msgspec.ValidationError:
+        # A server in this process may return enums or dataclasses, which JSON would have turned into plain values.
+        return msgspec.convert(msgspec.to_builtins(said), AdapterResponse)
+
+
+def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
+    """Return the first missing, unexpected or wrong field of a response; "" if there is none."""
+    if (response.steps is None) + (response.error is None) + (response.unsupported is None) != 2:
+        return 'expected exactly one of "steps", "error" and "unsupported"'
+    header = response.header
+    begins = request["do"] == "begin" and response.steps is not None
+    if begins != (header is not None) or begins != (response.implementation is not None):
+        return 'expected "peer" and "header" in the response to "begin", and only there'
+    if header is not None and header.format != FORMAT:
+        return f"the header's format is {header.format!r}, expected {FORMAT!r}"
+    if header is not None and (list(header.servers) != request["servers"] or header.learners):
+        return f"the header's servers are {', '.join(header.servers)}, not those of the request"
+    if "apply" in response.can and "applied" not in response.can:
+        return 'the capability "apply" requires the capability "applied"'
+    if "own_timers" in response.can and "tick" not in response.can:
+        return 'the capability "own_timers" requires the capability "tick"'
+    if "tick" in response.can and response.clock is None:
+        return 'the capability "tick" requires the field "clock"'
+    return ""
+
+
+def shown(said: Any) -> str:
+    """Return JSON values as text, shortened to 300 characters."""
+    text = msgspec.json.encode(said, enc_hook=str).decode(errors="replace")
+    return text if len(text) <= 300 else text[:300] + "..."
+
+
+def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
+    """Send "begin", and return the response, which is guaranteed to contain a trace header.
+
+    Raises AdapterError if the run cannot begin, or its subclass UnsupportedSetupError if the setup is not supported.
+    """
+    try:
+        response = ask_adapter(adapter, setup.request())
+    except StoppedError as error:
+        raise AdapterError(str(error)) from error
+    if response.unsupported is not None:
+        raise UnsupportedSetupError(adapter.name, str(setup), response.unsupported)
+    if response.header is None:
+        failure = failure_text(response.error or "", without_helpers(response.traceback))
+        raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {failure}")
+    for name, mode in MODES.items():
+        if getattr(setup.options, name) and mode.capability not in response.can:
+            raise UnsupportedSetupError(adapter.name, mode.title, f'expected "{mode.capability}" in "can"')
+    for name, value in setup.options.library:
+        if name not in response.options:
+            raise UnsupportedSetupError(adapter.name, f"{name}={value}", f'expected "{name}" in "options"')
+    if response.header.pending_writes != setup.options.pending_writes:
+        raise AdapterError(f'{adapter.name}: invalid response to begin: expected "pending_writes" as in the request')
+    return response

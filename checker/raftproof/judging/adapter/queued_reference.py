@@ -1,0 +1,205 @@
+"""An adapter for the core with a write queue: `python -m raftproof.judging.adapter.queued_reference`.
+
+Our own driver takes no input while it writes. This server keeps taking inputs, as many production libraries do. It
+demonstrates an adapter with pending writes, and the rules that such a library must follow. Each of its mutants breaks
+one of those rules.
+"""
+
+import argparse
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, applied_outputs, persisted
+from raftproof.checking.raft.process import whole
+from raftproof.judging.adapter.reference import ReferenceServer, entry_record
+from raftproof.kit import Cluster, Host, Json, serve
+
+
+class QueuedWrite(NamedTuple):
+    """A write, and the last entry of the log after it."""
+
+    persist: core.Persist
+    last_index: int
+    last_term: int
+
+
+class QueuedServer(ReferenceServer):
+    """A server that holds each message until the promised writes are on its disk.
+
+    Attributes:
+        durable: It knows that its disk has its log up to this index, and that no pending write changes that.
+        durable_vote: The term and the vote that it knows to be on its disk.
+        held: The messages that wait for a write.
+    """
+
+    def __init__(self, variant: type[Raft], host: Host) -> None:
+        server = self
+
+        class CountsDurableEntries(variant):  # type: ignore[valid-type,misc]
+            def index_held_by_quorum(self, state: core.ServerState) -> int:
+                own = min(server.own_match_index(), state.log.last_index)
+                match_index = core.with_item(state.match_index, state.id, own)
+                return int(super().index_held_by_quorum(replace(state, match_index=match_index)))
+
+        super().__init__(CountsDurableEntries, host)
+
+    def start(self) -> None:
+        super().start()
+        self.durable = self.disk.log.last_index
+        self.durable_vote = (self.disk.current_term, self.disk.voted_for)
+        self.held: list[core.Send] = []
+
+    def crash(self) -> None:
+        super().crash()
+        del self.durable, self.durable_vote, self.held
+
+    # The rules
+
+    def own_match_index(self) -> int:
+        """A leader counts itself only for its durable entries (thesis 10.2.1)."""
+        return self.durable
+
+    def may_send(self, message: core.Message) -> bool:
+        """A message waits for term and vote, an acknowledgement also for its entries. A refusal promises nothing."""
+        if isinstance(message, core.AppendEntriesResponse):
+            return not message.success or (self.has_durable_vote and message.index <= self.durable)
+        return self.has_durable_vote
+
+    @property
+    def has_durable_vote(self) -> bool:
+        return self.durable_vote == (self.server.current_term, self.server.voted_for)
+
+    def is_current(self, write: QueuedWrite) -> bool:
+        """Whether the entries of a write are still those of the log, and no later write replaces them.
+
+        The term matters, too: entries that a later leader has replaced can return, but not within one term.
+        """
+        entries = whole(self.server.log)[: write.last_index]
+        has_entries = (len(entries), entries[-1].term if entries else 0) == (write.last_index, write.last_term)
+        return has_entries and write.persist.current_term == self.server.current_term
+
+    # Steps
+
+    def _step(self, input: core.Input) -> None:
+        before = self.server
+        self.server, outputs = self.raft.step(before, input)
+        pairs = enumerate(zip(whole(before.log), whole(self.server.log), strict=False))
+        kept = next((position for position, (old, new) in pairs if old != new), self.server.log.last_index)
+        self.durable = min(self.durable, kept)
+        if self.server.current_term != before.current_term:  # the entries that they acknowledge may be replaced
+            self.held.clear()
+        self._execute(outputs)
+
+    def _execute(self, outputs: Iterable[core.Output]) -> None:
+        log = self.server.log
+        others = []
+        for output in outputs:
+            if isinstance(output, core.Persist):
+                self.host.write(QueuedWrite(output, log.last_index, log.last_term))
+            elif isinstance(output, core.Send):
+                self.held.append(output)
+            else:
+                others.append(output)
+        released = [send for send in self.held if self.may_send(send.message)]
+        self.held = [send for send in self.held if send not in released]
+        super()._execute([*released, *others])
+
+    def store(self, write: QueuedWrite) -> None:
+        self.disk = persisted(self.disk, write.persist)
+
+    def written(self, write: QueuedWrite) -> None:
+        self.durable_vote = (write.persist.current_term, write.persist.voted_for)
+        if self.is_current(write):
+            self.durable = max(self.durable, min(write.last_index, self.server.log.last_index))
+        self._execute(self._commit() if self.server.role is core.Role.LEADER else ())
+
+    def failed(self, writes: Sequence[QueuedWrite]) -> None:
+        """Try again. To stop would be correct, too."""
+        for write in writes:
+            self.host.write(write)
+
+    def _commit(self) -> tuple[core.Output, ...]:
+        before = self.server
+        if self.raft.leader_commit_index(before) == before.commit_index:
+            return ()
+        leader, sends = self.raft.commit(before)
+        self.server, answers = self.raft.release_reads(self.raft.after_sending(leader, sends))
+        return (*sends, *applied_outputs(before, self.server), *answers)
+
+    def disk_state(self) -> Json:
+        vote = None if self.disk.voted_for is None else self.names[self.disk.voted_for]
+        log = [entry_record(self.names, entry) for entry in whole(self.disk.log)]
+        return {"term": self.disk.current_term, "vote": vote, "log": log}
+
+
+class AcknowledgeBeforeTheWrite(QueuedServer):
+    """A follower acknowledges entries that are only in its memory."""
+
+    def may_send(self, message: core.Message) -> bool:
+        return self.has_durable_vote or super().may_send(message)
+
+
+class VoteBeforeTheWrite(QueuedServer):
+    """A server grants a vote that is only in its memory."""
+
+    def may_send(self, message: core.Message) -> bool:
+        return isinstance(message, core.RequestVoteResponse) or super().may_send(message)
+
+
+class CountPendingEntries(QueuedServer):
+    """A leader counts itself for entries that are only in its memory."""
+
+    def own_match_index(self) -> int:
+        return self.server.log.last_index + 1  # with the one that it is appending
+
+
+class TrustOldCompletions(QueuedServer):
+    """The completion of a write counts for the entries that have replaced its own."""
+
+    def is_current(self, write: QueuedWrite) -> bool:
+        return True
+
+
+class TrustReturnedEntries(QueuedServer):
+    """The completion of a write counts if its last entry is in the log again, although a later write replaces it."""
+
+    def is_current(self, write: QueuedWrite) -> bool:
+        return super().is_current(write._replace(persist=replace(write.persist, current_term=self.server.current_term)))
+
+
+class IgnoreFailedWrites(QueuedServer):
+    """A write that has failed is taken for done."""
+
+    def failed(self, writes: Sequence[QueuedWrite]) -> None:
+        for write in writes:
+            self.written(write)
+
+
+WRITE_MUTANTS: Mapping[str, type[QueuedServer]] = {
+    "acknowledge-before-the-write": AcknowledgeBeforeTheWrite,
+    "vote-before-the-write": VoteBeforeTheWrite,
+    "count-pending-entries": CountPendingEntries,
+    "trust-old-completions": TrustOldCompletions,
+    "trust-returned-entries": TrustReturnedEntries,
+    "ignore-failed-writes": IgnoreFailedWrites,
+}
+
+
+def queued_adapter(mutant: str | None = None) -> Cluster:
+    """Return the adapter in this process, perhaps with one of WRITE_MUTANTS."""
+    name = "raftimpl behind a queue of writes" + (f", with the mutant {mutant}" if mutant else "")
+    return Cluster(name, partial(WRITE_MUTANTS[mutant] if mutant else QueuedServer, Raft))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Adapter for the reference implementation, with pending writes.")
+    parser.add_argument("--mutant", choices=WRITE_MUTANTS, help="break one rule of the queue")
+    serve(queued_adapter(parser.parse_args().mutant))
+
+
+if __name__ == "__main__":
+    main()

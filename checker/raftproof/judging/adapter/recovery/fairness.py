@@ -1,0 +1,244 @@
+"""The fair schedule of a recovery.
+
+The schedule consists of rounds. In each round, all messages between live servers arrive in order, all their writes
+complete, their state machines catch up, and the same time passes on all their clocks.
+"""
+
+import math
+from abc import ABC, abstractmethod
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import count
+
+from msgspec.structs import replace
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.duties.history import FROM_LEADER
+from raftproof.judging.adapter.recovery.quorums import (
+    is_established,
+    last_position,
+    may_be_transferring,
+    must_recover,
+    once_removed_servers,
+    removed_servers,
+)
+from raftproof.judging.adapter.schedules.macro_steps import QUIET_DELIVERIES, complete, deliver_until_quiet
+from raftproof.oracle import steps as msg
+
+NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
+
+MAX_IGNORED_MESSAGES = 6
+"""A server that was once removed counts as shut down after it has ignored this many messages in a row."""
+
+BACKLOG_HOPS = 4
+"""A message that has waited for a disk may cause this many deliveries: its own, a response, and one more exchange."""
+
+
+class FairSchedule(ABC):
+    """Delivers the messages of a recovery. A subclass decides how timers fire.
+
+    Attributes:
+        down: The servers that stay down.
+        live: The servers that take part, as of the last call of `is_recovery_owed`.
+        backlog: The number of extra deliveries that were needed for the messages that stalled disks had held back.
+        expiries: How often the judge has let each server's election timer expire.
+        timeout_rounds: The number of rounds in the longest election timeout.
+    """
+
+    needed_requests: tuple[str, ...]
+
+    def __init__(self, cluster: AdapterCluster, down: tuple[str, ...]) -> None:
+        self.cluster = cluster
+        self.down = down
+        self.live: list[str] = []
+        self.backlog = 0
+        self.expiries: Counter[str] = Counter()
+        self.timeout_rounds = math.ceil(cluster.clock.max_election_ticks / cluster.clock.heartbeat_ticks)
+        self._may_have_backlog = cluster.has_pending_writes
+        self._ignored_messages = dict.fromkeys(cluster.servers, 0)
+
+    @abstractmethod
+    def run_round(self) -> None:
+        """Let one heartbeat interval pass or, without a leader, up to an election timeout."""
+
+    def end_faults(self) -> None:
+        cluster = self.cluster
+        cluster.messages.set_all_aside()
+        cluster.stalled.clear()
+        cluster.lagging.clear()
+        for server in sorted(cluster.paused):
+            cluster.execute_at("resume", server)
+        for server in sorted(cluster.failed.difference(self.down)):  # a failed server may have stopped silently
+            cluster.execute_at("crash", server)
+        for server in sorted(cluster.crashed.difference(self.down)):
+            cluster.execute_at("restart", server)
+
+    def is_recovery_owed(self) -> bool:
+        """Update `live`, and return whether Raft promises that these servers recover."""
+        cluster = self.cluster
+        gone = {*self.down, *cluster.crashed, *removed_servers(cluster)}
+        # Some libraries stop for good when they apply their own removal, even if a later entry adds them again.
+        if mute := {server for server, ignored in self._ignored_messages.items() if ignored >= MAX_IGNORED_MESSAGES}:
+            gone |= mute & once_removed_servers(cluster)
+        self.live = [server for server in cluster.servers if server not in gone]
+        is_possible = cluster.violation is None and all(map(cluster.supports, self.needed_requests))
+        return is_possible and must_recover(cluster, frozenset(self.live))
+
+    def leaders(self) -> list[str]:
+        return [server for server in self.cluster.running_leaders() if server in self.live]
+
+    def established_leader(self) -> str | None:
+        return next((leader for leader in self.leaders() if is_established(self.cluster, leader, self.live)), None)
+
+    def deliver_all(self) -> None:
+        messages = self.cluster.messages
+        for message in list(messages.waiting):
+            if message.to not in self.live or message.sender not in self.live:
+                messages.set_aside(message)
+        first = len(self.cluster.executed)
+        complete(deliver_until_quiet(self.cluster, self.live, self.deliver))
+        if self._may_have_backlog:
+            self._may_have_backlog = False
+            self._deliver_backlog()
+        for executed in self.cluster.executed[first:]:
+            if any(step.sends for step in executed.steps):
+                self._ignored_messages[executed.event.server] = 0
+            elif isinstance(executed.message, (*FROM_LEADER, msg.RequestVote, msg.PreVote)):
+                self._ignored_messages[executed.event.server] += 1
+
+    def _deliver_backlog(self) -> None:
+        """Deliver the old messages that are released when a long disk stall ends.
+
+        There can be thousands of them, so they do not count towards the recovery's limit on messages.
+        """
+        messages = self.cluster.messages
+        delivered = len(messages.delivered)
+        per_pass = QUIET_DELIVERIES * max(1, len(self.live))
+        for _ in range(BACKLOG_HOPS * (len(messages.waiting) // per_pass)):
+            complete(deliver_until_quiet(self.cluster, self.live, self.deliver))
+        self.backlog = len(messages.delivered) - delivered
+
+    def deliver(self, message: msg.Message) -> None:
+        self.cluster.deliver(message)
+
+
+class RunningTimers(FairSchedule):
+    """Sends ticks to all servers alike, so that the library's own timers expire."""
+
+    needed_requests = ("tick", "propose")
+
+    def end_faults(self) -> None:
+        super().end_faults()
+        for server in self.down:  # a server that stayed up would need ticks, to keep up with the other clocks
+            self.cluster.execute_at("crash", server)
+
+    def run_round(self) -> None:
+        cluster = self.cluster
+        self.deliver_all()
+        has_leader = bool(self.leaders())
+        for _ in range(cluster.clock.heartbeat_ticks if has_leader else cluster.clock.max_election_ticks):
+            changes = cluster.changes
+            for server in list(cluster.clocks.order):
+                if cluster.execute_at("tick", server) and cluster.executed[-1].steps:
+                    self.deliver_all()
+            if not has_leader and cluster.changes != changes:
+                return
+
+
+class FiredTimers(FairSchedule):
+    """Gives each live server one "heartbeat" per round, and keeps the election timers on the library's behalf.
+
+    As in Figure 2, the messages of its leader reset a follower's timer. The library's real timeout is unknown, so a
+    server's timeout doubles whenever it expires, and a slow leader eventually gets enough time. Without a leader, the
+    servers take turns to time out.
+    """
+
+    needed_requests = NEEDED_REQUESTS
+
+    def __init__(self, cluster: AdapterCluster, down: tuple[str, ...]) -> None:
+        super().__init__(cluster, down)
+        self._turns = self._election_turns()
+        self._elapsed: Counter[str] = Counter()
+        self._heard: dict[str, set[str]] = defaultdict(set)
+        """For each server, the leaders (or, for a leader, the followers) heard since its timer last expired."""
+
+    def run_round(self) -> None:
+        self.deliver_all()
+        if not self.leaders():
+            self._heard.clear()
+            self._elapsed.clear()
+            for server in next(self._turns):
+                self.cluster.execute_at("timeout", server)
+            self.deliver_all()
+        for server in self.live:
+            self._elapsed[server] += 1
+            self.cluster.execute_at("heartbeat", server)
+        self.deliver_all()
+        for server in self.live:
+            if self._elapsed[server] >= self.timeout_rounds * 2 ** self.expiries[server]:
+                self._expire(server)
+
+    def _election_turns(self) -> Iterator[Sequence[str]]:
+        """Yield, for each round without a leader, the servers whose election timers fire in that round.
+
+        First each server times out once, starting with the most up-to-date log, and then all time out together. In
+        later passes, a server times out several times in a row, and then gets more and more time to collect its votes.
+        """
+        logs = self.cluster.logs
+        for turns in count(1):
+            for server in sorted(self.live, key=lambda server: last_position(logs[server]), reverse=True):
+                yield from ([server] for _ in range(turns) if server in self.live)
+                yield from [()] * (turns - 1)
+            yield self.live
+
+    def _expire(self, server: str) -> None:
+        """Let a server's election timer expire. A working leader needs that only to give up a transfer."""
+        cluster = self.cluster
+        state = cluster.states[server]
+        is_working_leader = state.role == "leader" and (
+            server == self.established_leader() or self._hears_quorum(server)
+        )
+        self._heard[server].clear()
+        self._elapsed[server] = 0
+        self.expiries[server] += 1
+        if state.role == "leader" and not is_working_leader:
+            cluster.execute_at("check_quorum", server)
+        if not is_working_leader or may_be_transferring(cluster, state.term):
+            cluster.execute_at("timeout", server)
+            self.deliver_all()
+
+    def _hears_quorum(self, leader: str) -> bool:
+        configuration = self.cluster.configurations(self.cluster.logs[leader])[-1]
+        return configuration.is_quorum(frozenset({leader, *self._heard[leader]}))
+
+    def deliver(self, message: msg.Message) -> None:
+        cluster = self.cluster
+        receiver = message.to
+        event = cluster.messages.delivery(message, cluster.next_number)
+        leads = cluster.states[receiver].role == "leader"
+        is_vote_request = isinstance(message, msg.RequestVote | msg.PreVote)
+        if is_vote_request and tells_hearing(cluster):
+            event = replace(event, hears_leader=self._hears_quorum(receiver) if leads else bool(self._heard[receiver]))
+        cluster.execute(event)
+        after = cluster.states[receiver]
+        if leads != (after.role == "leader"):
+            self._heard[receiver].clear()
+            self._elapsed[receiver] = 0
+        if message.term == after.term and not is_vote_request:
+            if leads:
+                self._heard[receiver].add(message.sender)
+            elif after.role == "follower" and cluster.states[message.sender].role == "leader":
+                self._heard[receiver].add(message.sender)
+                self._elapsed[receiver] = 0
+
+
+def fair_schedule(cluster: AdapterCluster, down: tuple[str, ...]) -> FairSchedule:
+    return (RunningTimers if cluster.has_ticks else FiredTimers)(cluster, down)
+
+
+def tells_hearing(cluster: AdapterCluster) -> bool:
+    """Return whether a recovery sets `hears_leader` when it delivers a vote request.
+
+    That field tells the receiver whether it has recently heard from a leader.
+    """
+    return cluster.setup.options.pre_vote and "hears_leader" in cluster.can

@@ -1,0 +1,163 @@
+"""The goals of a recovery, and the client requests that test them."""
+
+from collections.abc import Sequence
+from typing import Any, Literal, NamedTuple
+
+from raftproof.judging.adapter.recovery.fairness import FairSchedule, tells_hearing
+from raftproof.judging.adapter.recovery.quorums import last_position, members_of, once_removed_servers
+
+Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
+
+GOALS_OF_A_LEADER: tuple[Goal, ...] = ("stability", "change", "transfer")
+"""These goals take long, and are tested only in some recoveries, after all the others have been reached."""
+
+PROBLEMS: dict[Goal, str] = {
+    "election": "no leader is elected",
+    "commit": "the leader {} commits no write",
+    "catch-up": "server {} does not catch up",
+    "apply": "server {} does not apply a committed write",
+    "joint consensus": "the leader {} does not leave joint consensus",
+    "read": "server {} answers no read",
+    "stability": "the leader {} does not stay in office",
+    "change": "the leader {} accepts no membership change",
+    "transfer": "server {} campaigns at the request of its leader, but is not elected",
+}
+
+
+class UnmetGoal(NamedTuple):
+    """A goal of a recovery, and the server that has not reached it."""
+
+    goal: Goal
+    server: str = ""
+
+
+class PendingWrite(NamedTuple):
+    """The write that tests a recovery: the term of the leader that received it, and its expected log index."""
+
+    term: int
+    at: int
+
+
+class RecoveryGoals:
+    """Acts as the client of a recovering cluster. `writes` counts the leaders that were asked for a write."""
+
+    def __init__(self, schedule: FairSchedule) -> None:
+        self.writes = 0
+        self._schedule = schedule
+        self._cluster = schedule.cluster
+        self._start = len(self._cluster.executed)
+        self._write: PendingWrite | None = None
+        self._readers: list[str] | None = None
+        self._tests_reads = "read" in self._cluster.can
+
+    def write_instead_of_reading(self) -> None:
+        """Give up the reads, and begin again with the goals of replication and a new write."""
+        self._write = None
+        self._tests_reads = False
+        self.writes = 0
+
+    def request_next(self) -> UnmetGoal | None:
+        """Send the client requests that the first unmet goal needs, and return that goal, or None if all are met."""
+        cluster = self._cluster
+        leader = next(iter(self._schedule.leaders()), None)
+        if leader is None:
+            return UnmetGoal("election")
+        state = cluster.states[leader]
+        configuration = cluster.configurations(cluster.logs[leader])[-1]
+        members = [server for server in self._schedule.live if server in members_of(configuration)]
+        if self._write is None:  # old entries must not depend on a new write to be replicated or committed
+            committed = cluster.logs[leader][: state.commit]
+            if behind := [server for server in members if cluster.logs[server][: state.commit] != committed]:
+                return UnmetGoal("catch-up", behind[0])
+            is_pending = state.commit < state.last and cluster.logs[leader][-1].term == state.term
+            if is_pending and (unmet := self._find_straggler(leader, members, state.last)):
+                return unmet
+        if unmet := self._request_write(leader, members):
+            return unmet
+        if configuration.outgoing and "change_voters" in cluster.can:
+            return UnmetGoal("joint consensus", leader)
+        return self._request_reads(leader, members) if self._tests_reads else None
+
+    def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
+        """Propose a write if needed. Return an unmet goal until all members have stored, committed and applied it."""
+        cluster = self._cluster
+        states = cluster.states
+        if self._write is None or self._write.term != states[leader].term:
+            self._write = PendingWrite(states[leader].term, states[leader].last + 1)
+            self._readers = None
+            self.writes += 1
+        while any(entry.configuration for entry in cluster.logs[leader][self._write.at - 1 : self._write.at]):
+            self._write = self._write._replace(at=self._write.at + 1)  # the leader's own entry is not the write
+        index = self._write.at
+        if states[leader].last < index:
+            cluster.execute_at("propose", leader)
+        if states[leader].last < index:
+            return UnmetGoal("commit", leader)
+        return self._find_straggler(leader, members, index)
+
+    def _find_straggler(self, leader: str, members: Sequence[str], index: int) -> UnmetGoal | None:
+        """Return the unmet goal of a server that has not yet stored, committed or applied the entry at `index`.
+
+        A follower that lacks the entry is reported before the leader that cannot commit the entry.
+        """
+        cluster = self._cluster
+        states = cluster.states
+        term = states[leader].term
+        stages: list[tuple[Goal, list[str]]] = [
+            ("catch-up", [each for each in members if last_position(cluster.logs[each][:index]) != (term, index)]),
+            ("commit", [leader] if states[leader].commit < index else []),
+            ("catch-up", [each for each in members if states[each].commit < index]),
+            ("apply", [each for each in members if "applied" in cluster.can and cluster.applied[each] < index]),
+        ]
+        return next((UnmetGoal(goal, behind[0]) for goal, behind in stages if behind), None)
+
+    def _request_reads(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
+        """Request reads at the leader and at one other member, and return an unmet goal if a read is not answered.
+
+        The other member may refuse the read, but once it has asked the leader, it must answer.
+        """
+        cluster = self._cluster
+        if self._readers is None:
+            self._readers = [leader, *[server for server in members if server != leader][-1:]]
+        while self._readers:
+            reader = self._readers[0]
+            first = len(cluster.steps)
+            if not cluster.execute_at("read", reader) and not cluster.supports("read"):
+                return None  # a library with a lease has reads only in runs with ticks
+            is_accepted = reader == leader or any(step.sends for step in cluster.steps[first:])
+            self._schedule.deliver_all()
+            if is_accepted and reader in members and not self._has_answered(reader):
+                return UnmetGoal("read", reader)
+            self._readers.pop(0)
+        return None
+
+    def _has_answered(self, server: str) -> bool:
+        """Return whether a server has answered a read of the recovery. The answer to an older read does not count."""
+        own = [executed for executed in self._cluster.executed[self._start :] if executed.event.server == server]
+        reads = {executed.event.value for executed in own if executed.event.do == "read"}
+        return any(answer.read in reads for executed in own for step in executed.steps for answer in step.answers)
+
+
+def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
+    """Return the fields of a final request to a recovered leader, to test a feature that the goals do not exercise.
+
+    Earlier membership changes may have left the leader blocked, so if the run has requested any, the final request is a
+    harmless change. Otherwise, if followers ignore candidates while they hear a leader, the request is a leadership
+    transfer, because such followers might wrongly ignore the successor too. Returns None if neither request is
+    suitable.
+    """
+    cluster = schedule.cluster
+    configuration = cluster.configurations(cluster.logs[leader])[-1]
+    live, members = set(schedule.live), members_of(configuration)
+    changes = [event for event in cluster.events if event.do in ("change", "change_voters")]
+    invited = {server for event in changes if event.to != "removed" for server in (event.member, *event.add) if server}
+    if changes and cluster.supports("change") and live >= members | invited:  # a leader may await an absent server
+        newcomers = live - members - once_removed_servers(cluster)
+        if len(configuration.voters) > 2 or configuration.learners:
+            return {"do": "change", "member": max(configuration.learners or members - {leader}), "to": "removed"}
+        if newcomers:
+            return {"do": "change", "member": max(newcomers), "to": "learner" if "learners" in cluster.can else "voter"}
+    # With two voters, the successor needs the leader's own vote, which may come later.
+    if not schedule.down and tells_hearing(cluster) and len(configuration.voters & live) > 2:
+        return {"do": "transfer", "member": min(configuration.voters & live - {leader})}
+    return None

@@ -1,0 +1,100 @@
+"""Decide which servers must recover, and which leader must stay in office."""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import combinations, pairwise
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.oracle import steps as msg
+
+
+def removed_servers(cluster: AdapterCluster) -> set[str]:
+    """Return the servers whose removal is committed. An operator shuts them down, so they count as down."""
+    *earlier, now = cluster.configurations(cluster.committed_log)
+    return {server for each in earlier for server in members_of(each)} - members_of(now)
+
+
+def once_removed_servers(cluster: AdapterCluster) -> set[str]:
+    """Return the servers that a committed entry has removed, including those that have been added again since."""
+    changes = pairwise(map(members_of, cluster.configurations(cluster.committed_log)))
+    return {server for before, after in changes for server in before - after}
+
+
+def members_of(configuration: msg.TraceConfiguration) -> frozenset[str]:
+    return configuration.voters | configuration.outgoing | configuration.learners
+
+
+def configurations_in_use(cluster: AdapterCluster, server: str) -> set[msg.TraceConfiguration]:
+    """Return the configurations that a server may still be using.
+
+    These are the last configuration that the server knows to be committed, all later configurations in its log, and the
+    configuration that it reports.
+    """
+    state = cluster.states[server]
+    used = set(cluster.configurations(cluster.logs[server], since=state.commit))
+    return used | {state.configuration} if state.configuration and state.configuration.voters else used
+
+
+def required_quorums(cluster: AdapterCluster, live: Collection[str]) -> set[msg.TraceConfiguration]:
+    """Return the configurations in which the `live` servers must form a quorum for Raft to guarantee recovery."""
+    committed = cluster.configurations(cluster.committed_log)[-1]
+    if not cluster.setup.spares and not any(entry.configuration for log in cluster.logs.values() for entry in log):
+        return {committed}
+    used = {server: configurations_in_use(cluster, server) for server in live}
+    members = {member for each in (committed, *set().union(*used.values())) for member in members_of(each)}
+    return {committed}.union(*(each for server, each in used.items() if server in members))
+
+
+def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
+    return all(configuration.is_quorum(live) for configuration in required_quorums(cluster, live))
+
+
+def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:
+    """Yield each set of servers that must recover even if all other servers stay down, smallest first.
+
+    Sets for which `fits` returns False are skipped.
+    """
+    present = sorted(set(cluster.servers) - removed_servers(cluster))
+    subsets = (frozenset(servers) for size in range(len(present)) for servers in combinations(present, 1 + size))
+    committed = cluster.configurations(cluster.committed_log)[-1]
+    return (live for live in subsets if committed.is_quorum(live) and fits(live) and must_recover(cluster, live))
+
+
+def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
+    """Return a set of servers that must recover, although none of them can win an election in the usual way.
+
+    In its own latest configuration, each of these servers either is not a voter or cannot get a quorum of votes. Such a
+    set exists only during membership changes, and the library needs a special rule to recover from this rare case.
+    Returns None if there is no such set.
+    """
+    latest = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
+    positions = {server: last_position(log) for server, log in cluster.logs.items()}
+
+    def can_win(server: str, live: frozenset[str]) -> bool:
+        voters = frozenset(other for other in live if positions[other] <= positions[server])
+        return latest[server].is_voter(server) and latest[server].is_quorum(voters)
+
+    if len(set(latest.values())) == 1:
+        return None
+    return next(live_sets(cluster, lambda live: not any(can_win(server, live) for server in live)), None)
+
+
+def lasting_voters(cluster: AdapterCluster, leader: str) -> frozenset[str]:
+    """Return the servers that are voters in every configuration that a leader may use."""
+    return frozenset.intersection(*(configuration.voters for configuration in configurations_in_use(cluster, leader)))
+
+
+def is_established(cluster: AdapterCluster, server: str, live: Collection[str]) -> bool:
+    """Return whether a server is a leader that is not being removed or demoted, and no live server has a newer term."""
+    state = cluster.states[server]
+    is_newest = state.role == "leader" and all(cluster.states[other].term <= state.term for other in live)
+    return is_newest and server in lasting_voters(cluster, server)
+
+
+def may_be_transferring(cluster: AdapterCluster, term: int) -> bool:
+    """Return whether a leadership transfer was requested in a term. Followers may forward such a request."""
+    return any(executed.event.do == "transfer" and executed.before.term == term for executed in cluster.executed)
+
+
+def last_position(log: Sequence[msg.TracedEntry]) -> tuple[int, int]:
+    """Return the term and the index of the last entry, by which Raft compares logs (section 5.4.1)."""
+    return log[-1].term if log else 0, len(log)

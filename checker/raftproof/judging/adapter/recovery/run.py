@@ -1,0 +1,336 @@
+"""Run a recovery, and describe it if it fails."""
+
+from collections.abc import Hashable, Mapping, Sequence
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from raftproof.common.wording import counted, listed
+from raftproof.judging.adapter.cluster import AdapterCluster, Executed
+from raftproof.judging.adapter.duties.leadership import READ_ROUNDS
+from raftproof.judging.adapter.duties.monitor import Neglect
+from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
+from raftproof.judging.adapter.recovery.fairness import fair_schedule
+from raftproof.judging.adapter.recovery.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
+from raftproof.judging.adapter.recovery.neglects import find_cause
+from raftproof.judging.adapter.recovery.obstacles import StalledCluster
+from raftproof.judging.adapter.recovery.quorums import lasting_voters
+from raftproof.judging.adapter.recovery.stability import Tenure, needless_end, undisputed_tenure
+from raftproof.judging.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
+from raftproof.judging.judgement import Violation
+from raftspec import properties
+
+FULL_PATIENCE = 8
+"""The default *patience*, which multiplies the number of rounds that a recovery may take before it counts as stalled.
+The search and the shrinking use a patience of 1, and then confirm their results with the full patience."""
+
+LEADER_TEST_CHANCE = 0.2
+"""The share of the random recoveries that go on to test the idle leader, which takes longer than the recovery."""
+
+BASE_ROUNDS = 12
+ROUNDS_PER_SERVER = 4
+"""A recovery gets BASE_ROUNDS, this many rounds for each server, and one round for each entry of the longest log,
+because a leader may search for a conflict one entry at a time."""
+
+MIN_UNCHANGED_ROUNDS = 3
+"""With a patience of 1, a recovery also ends after an election timeout and this many rounds without a change."""
+
+MAX_MESSAGES = 1_000
+"""The message limit of a recovery, per unit of patience. Without it, a library that floods would run for hours."""
+
+MAX_LEADERS = 5
+"""The number of leaders, per unit of patience, that may try to reach the goals."""
+
+INSISTING_ROUNDS = 2
+"""The number of rounds, per unit of patience, in which a request is repeated to a recovered leader that ignores it."""
+
+SETTLING_ROUNDS = READ_ROUNDS + 3
+"""The maximum number of rounds that a recovery waits for earlier requests. The leader may first have to commit."""
+
+HEARTBEAT_ROUNDS = range(1, 5)
+"""In these idle rounds, a leader's messages are heartbeats: the last commit has spread, and no server has timed out."""
+
+MAX_LOOP_EVENTS = 30
+
+RULES = {
+    "election": properties.AVAILABILITY,
+    "commit": properties.AVAILABILITY,
+    "stability": properties.LEADER_STABILITY,
+}
+"""The property that each missed goal violates. A goal that is not listed violates Liveness Under Synchrony."""
+
+
+class Standstill(NamedTuple):
+    """A liveness violation: the cluster failed to recover. `start` and `loop` are positions in the list of events."""
+
+    goal: Goal
+    down: tuple[str, ...]
+    start: int
+    loop: range
+    """The range of events that repeats once the cluster is stuck."""
+    unmet_goal: str
+    """What failed to happen, such as "server 2 does not catch up"."""
+    obstacle: str
+    """What keeps the cluster from the goal, such as "a learner refuses the leader's snapshot"."""
+    cause: Neglect | None = None
+
+
+def recover(
+    cluster: AdapterCluster, down: Sequence[str] = (), patience: int = FULL_PATIENCE, *, tests_leader: bool = True
+) -> Standstill | None:
+    """Let the cluster recover without the servers in `down`. A stall is also recorded as the cluster's `violation`.
+
+    With `tests_leader`, the leader of the recovered cluster must also stay in office while it is idle, and accept
+    a membership change or a transfer.
+
+    Returns None if the cluster recovers, if Raft does not require it to, or if a step violates a safety property.
+    """
+    return Recovery(cluster, tuple(down), patience).run(tests_leader)
+
+
+class Recovery:
+    """The state of one recovery."""
+
+    def __init__(self, cluster: AdapterCluster, down: tuple[str, ...], patience: int) -> None:
+        self._cluster = cluster
+        self._schedule = fair_schedule(cluster, down)
+        self._goals = RecoveryGoals(self._schedule)
+        self._patience = patience
+        self._start = len(cluster.executed)
+        longest_log = max(state.last for state in cluster.states.values())
+        timeout = self._schedule.timeout_rounds
+        self._idle_rounds = QUORUM_CHECK_TIMEOUTS * timeout + 1
+        self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log + timeout)
+        self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + timeout)
+        self._round_starts: list[int] = []
+        self._has_heartbeats = False
+        self._obstacles: dict[UnmetGoal, str] = {}
+        self._tenure: Tenure | None = None
+        self._deposed: tuple[UnmetGoal, int] | None = None
+        """The first violation of Leader Stability, and the position after the event that deposed the leader."""
+
+    def run(self, tests_leader: bool) -> Standstill | None:
+        self._schedule.end_faults()
+        self._settle()
+        if unmet := self._pursue_goals():
+            return self._standstill(unmet)
+        if not (tests_leader or self._deposed):
+            return None
+        # The faults may still depose the first leader, but not its successor.
+        if not self._stays_in_office():
+            if unmet := self._pursue_goals():
+                return self._standstill(unmet)
+            self._stays_in_office()
+        if self._deposed:
+            unmet, end = self._deposed
+            last = self._cluster.executed[end - 1]
+            has_resigned = last.message is None or last.message.term <= last.before.term
+            # Without any heartbeats, a library has another failure detector, and the judge's timeouts prove nothing.
+            if self._has_heartbeats or has_resigned or self._cluster.has_ticks:
+                return self._standstill(unmet, end)
+        return self._test_closing_request()
+
+    def _run_round(self) -> None:
+        self._schedule.run_round()
+        self._watch_leader()
+
+    def _watch_leader(self) -> None:
+        tenure = self._tenure
+        if tenure and not tenure.lasts(self._cluster):
+            self._tenure = None
+            if not self._deposed and (end := needless_end(self._cluster, tenure, self._schedule.live, self._start)):
+                self._deposed = UnmetGoal("stability", tenure.leader), end
+        self._tenure = self._tenure or undisputed_tenure(self._schedule)
+
+    def _settle(self) -> None:
+        """Run rounds until the leader's open requests are served or overdue.
+
+        This must happen before the next request is sent, because a new request could hide that an earlier one was lost.
+        """
+        for _ in range(SETTLING_ROUNDS):
+            leader = self._schedule.established_leader() if self._schedule.is_recovery_owed() else None
+            self._watch_leader()
+            if leader is None or not self._cluster.duties.has_open_requests(leader):
+                return
+            self._run_round()
+
+    def _pursue_goals(self) -> UnmetGoal | None:
+        """Return the most basic goal that the cluster does not reach, or None if it reaches all goals.
+
+        Reads come last, so they are also what fails if replication stops just after the first write, as it may with a
+        bug in flow control. A second write tells the two stalls apart.
+        """
+        unmet = self._run_rounds()
+        # In a flood of messages, a second write would say nothing, because it could drown.
+        is_quiet = not any(message.to in self._schedule.live for message in self._cluster.messages.waiting)
+        if unmet and unmet.goal == "read" and is_quiet and self._schedule.is_recovery_owed():
+            rounds_of_reads = self._round_starts
+            self._goals.write_instead_of_reading()
+            if more_basic := self._run_rounds():
+                return more_basic
+            self._round_starts = rounds_of_reads
+        return unmet
+
+    def _run_rounds(self) -> UnmetGoal | None:
+        """Run rounds until all goals are reached or the patience ends; return the goal that is still unmet."""
+        cluster = self._cluster
+        changed_in_round = 0
+        max_messages = len(cluster.messages.delivered) + self._patience * MAX_MESSAGES
+        self._round_starts = []
+        while self._schedule.is_recovery_owed():
+            self._round_starts.append(len(cluster.executed))
+            unmet = self._goals.request_next()
+            messages = len(cluster.messages.delivered) + len(cluster.messages.waiting)
+            is_flooded = messages > max_messages + self._schedule.backlog
+            if unmet is None or is_flooded or self._goals.writes > self._patience * MAX_LEADERS:
+                return unmet
+            rounds = len(self._round_starts)
+            if rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds):
+                self._obstacles[unmet] = self._find_obstacle(unmet)  # the timeouts may depose the leader
+                return None if self._recovers_at_timeouts(unmet) else unmet
+            changes = cluster.changes
+            self._run_round()
+            if cluster.changes != changes:
+                changed_in_round = rounds
+        return None
+
+    def _recovers_at_timeouts(self, unmet: UnmetGoal) -> bool:
+        """Return whether a stall ends, without a new election, if the leader and the stalled server time out.
+
+        Without ticks, the judge has only assumed that the messages between them reset their election timers.
+        """
+        cluster, leader = self._cluster, self._schedule.established_leader()
+        if cluster.has_ticks or leader is None or self._patience < FULL_PATIENCE:
+            return False
+        tenure = Tenure(leader, cluster.states[leader].term)
+        for server in (leader, unmet.server):
+            cluster.execute_at("timeout", server)
+            for _ in range(self._schedule.timeout_rounds):
+                self._schedule.run_round()
+                if not tenure.lasts(cluster):
+                    return False
+                if self._goals.request_next() is None:
+                    return True
+        return False
+
+    def _stays_in_office(self) -> bool:
+        """Leave the cluster idle for longer than any timer runs, and return whether its leader keeps its term."""
+        self._watch_leader()
+        self._schedule.expiries.clear()  # an election timeout that has grown would outlast the test
+        tenure = self._tenure
+        for idle_round in range(self._idle_rounds):
+            if tenure is None or not self._schedule.is_recovery_owed():
+                return False
+            first = len(self._cluster.executed)
+            self._run_round()
+            if not tenure.lasts(self._cluster):
+                return False
+            if idle_round in HEARTBEAT_ROUNDS:
+                reached = {event.server for event in self._cluster.events[first:] if event.sender == tenure.leader}
+                voters = lasting_voters(self._cluster, tenure.leader)
+                self._has_heartbeats |= not voters.isdisjoint(reached)
+        return True
+
+    def _test_closing_request(self) -> Standstill | None:
+        schedule = self._schedule
+        leader = schedule.established_leader() if schedule.is_recovery_owed() else None
+        if leader is None or self._cluster.setup.options.ticks or not (request := closing_request(schedule, leader)):
+            return None
+        if request["do"] == "transfer":
+            return self._test_transfer(leader, request["member"])
+        return self._test_change(leader, request)
+
+    def _test_transfer(self, leader: str, successor: str) -> Standstill | None:
+        self._cluster.execute_at("transfer", leader, member=successor)
+        self._schedule.deliver_all()
+        end = len(self._cluster.executed)
+        complete(await_votes(self._cluster, successor, self._schedule.live, self._schedule.deliver))
+        if self._cluster.states[successor].role in ("candidate", "pre-candidate"):
+            return self._standstill(UnmetGoal("transfer", successor), end)
+        return None
+
+    def _test_change(self, leader: str, request: Mapping[str, Any]) -> Standstill | None:
+        """A library may refuse a change on principle. So a leader is stuck only if it accepts it in its next term."""
+        cluster, live = self._cluster, self._schedule.live
+        tenure = Tenure(leader, cluster.states[leader].term)
+        self._round_starts = [len(cluster.executed)]
+        for _ in range(self._patience * INSISTING_ROUNDS):
+            if self._accepts_change(leader, request) or not tenure.lasts(cluster):
+                return None
+            self._round_starts.append(len(cluster.executed))
+        step_down(cluster, leader)
+        is_back = campaign(cluster, leader, live) and commits_write(cluster, leader, live)
+        if is_back and any(self._accepts_change(leader, request) for _ in range(INSISTING_ROUNDS)):
+            return self._standstill(UnmetGoal("change", leader))
+        return None
+
+    def _accepts_change(self, leader: str, request: Mapping[str, Any]) -> bool:
+        cluster = self._cluster
+        last = cluster.states[leader].last
+        cluster.execute_at(server=leader, **request)
+        self._schedule.run_round()
+        return any(entry.configuration for entry in cluster.logs[leader][last:])
+
+    def _find_obstacle(self, unmet: UnmetGoal, end: int | None = None) -> str:
+        events = self._cluster.executed[self._start : end]
+        return StalledCluster(self._cluster, self._schedule.live, events).find_obstacle(unmet)
+
+    def _standstill(self, unmet: UnmetGoal, end: int | None = None) -> Standstill | None:
+        """Record the violation in the cluster and return it, unless Raft no longer promises a recovery.
+
+        If a single event caused the violation, `end` is the position after that event. If the cluster is stuck in a
+        loop, `end` is None.
+        """
+        cluster, schedule = self._cluster, self._schedule
+        if not schedule.is_recovery_owed():
+            return None
+        reason = unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
+        if end is None:
+            end = self._round_starts[-1]
+            loop = repeating_events(cluster.executed, self._round_starts)
+            reason += f" in {counted(len(self._round_starts) - 1, 'round')} without faults"
+        else:
+            loop = range(end, end)
+        cause = find_cause(cluster, unmet, set(cluster.servers) - set(schedule.down), range(self._start - 1, end))
+        reason += f": {cause}" if cause and cause.is_promised else ""
+        reason += ", until it has been elected again" if unmet.goal == "change" else ""
+        without = f" without {listed(schedule.down)}" if schedule.down else ""
+        rule = RULES.get(unmet.goal, properties.LIVENESS)
+        cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
+        obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
+        return Standstill(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
+
+
+def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
+    """Return the range of events to show as the loop of a stalled recovery.
+
+    A kind of event counts as repeating if it occurs in the second half of the recovery. The range starts after the last
+    round that contains any other kind. It ends when each repeating kind has occurred, or after MAX_LOOP_EVENTS events.
+    Events are compared only by kind, because terms and counters may keep growing. Time that passes without any
+    effect is ignored.
+    """
+    rounds = [range(start, end) for start, end in pairwise(round_starts)]
+    kinds = [{kind_of(executed[at]) for at in events if not executed[at].is_idle} for events in rounds]
+    late = set().union(*kinds[len(kinds) // 2 :])
+    first = max((number + 1 for number, its_kinds in enumerate(kinds) if not its_kinds <= late), default=0)
+    start = end = round_starts[first]
+    shown = [at for at in range(start, len(executed)) if not executed[at].is_idle]
+    limit = shown[MAX_LOOP_EVENTS] if len(shown) > MAX_LOOP_EVENTS else len(executed)
+    for events, its_kinds in zip(rounds[first:], kinds[first:], strict=True):
+        if end > start and (not late or events.stop > limit):
+            break
+        if end == start or its_kinds & late:
+            end = events.stop
+        late -= its_kinds
+    return range(start, min(end, limit))
+
+
+def kind_of(executed: Executed) -> Hashable:
+    message = executed.message
+    is_positive = getattr(message, "success", None) or getattr(message, "granted", None)
+    # An entry is stored or committed only once, although the same kind of message keeps arriving.
+    is_progress = any(step.log or step.state.commit != executed.before.commit for step in executed.steps)
+    event = executed.event
+    failed_calls = frozenset(type(step.failed_call) for step in executed.steps if step.failed_call)
+    steps_down = executed.before.role != "follower" and any(step.state.role == "follower" for step in executed.steps)
+    effects = is_positive, is_progress, failed_calls, steps_down
+    return event.do, event.server, event.sender, type(message).__name__, effects

@@ -1,0 +1,64 @@
+"""Leader Stability: a leader's term lasts while all clocks run at the same speed and all messages arrive.
+
+A new election hides almost any bug in a leader, at the price of an outage. But the faults before a recovery may also
+cost a correct leader its office, for example because a timer was about to expire. So only a term without faults counts.
+"""
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.recovery.fairness import FairSchedule
+from raftproof.judging.adapter.recovery.quorums import configurations_in_use, last_position, lasting_voters, members_of
+from raftproof.oracle.steps import TimeoutNow
+
+FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")
+"""These events take no time. Outside a recovery, any event that does may have put one clock ahead of the others."""
+
+
+class Tenure(NamedTuple):
+    """A leader and its term."""
+
+    leader: str
+    term: int
+
+    def lasts(self, cluster: AdapterCluster) -> bool:
+        state = cluster.states[self.leader]
+        return state.role == "leader" and state.term == self.term
+
+
+def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
+    """Return the established leader if all its live members have an entry of its term, and no outsider may campaign."""
+    cluster, leader = schedule.cluster, schedule.established_leader()
+    if leader is None:
+        return None
+    term = cluster.states[leader].term
+    members = members_of(cluster.configurations(cluster.logs[leader])[-1])
+
+    def accepts_leader(server: str) -> bool:
+        if server not in members:
+            return not any(used.is_voter(server) for used in configurations_in_use(cluster, server))
+        last_term, _ = last_position(cluster.logs[server])
+        return last_term == term and cluster.states[server].role in ("follower", "leader")
+
+    return Tenure(leader, term) if all(map(accepts_leader, schedule.live)) else None
+
+
+def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str], recovery_start: int) -> int | None:
+    """Return the position after the event that ended a tenure, or None if a fault or a handover may explain the end."""
+    leader, term = tenure
+    in_office = [
+        position
+        for position, executed in enumerate(cluster.executed)
+        if (executed.event.server, executed.before.role, executed.before.term) == (leader, "leader", term)
+    ]
+    election = max((at for at in range(in_office[0]) if cluster.executed[at].event.server == leader), default=0)
+    earlier = [executed for executed in cluster.executed[election:recovery_start] if executed.event.server in live]
+    sent = (message for executed in earlier for step in executed.steps for message in step.sends)
+    has_fault = any(executed.event.do not in FAULTLESS_EVENTS for executed in earlier)
+    has_fault |= any(message.to in live and message.id not in cluster.messages.delivered for message in sent)
+    has_fault |= any(executed.event.do == "restart" for executed in cluster.executed[election:])
+    hands_over = any(isinstance(message, TimeoutNow) and message.term == term for message in cluster.messages.sent)
+    hands_over |= any(event.do == "transfer" for event in cluster.events)  # a follower may have forwarded it late
+    is_leaving = leader not in lasting_voters(cluster, leader)
+    return None if has_fault or hands_over or is_leaving else in_office[-1] + 1

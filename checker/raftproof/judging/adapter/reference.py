@@ -1,0 +1,192 @@
+"""An adapter for the reference implementation: `python -m raftproof.judging.adapter.reference`.
+
+It is also the template for adapters in Python: docs/guides/adapter.md explains how to write one.
+"""
+
+import argparse
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache, partial
+from typing import Any, ClassVar
+
+from raftimpl import trace
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, persisted
+from raftproof.checking.raft.mutants import MUTANTS
+from raftproof.checking.raft.process import applied_after, saved, whole
+from raftproof.checking.raft.rules import variant_name, variant_named, variant_text
+from raftproof.common.errors import RaftproofError
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.reference_timers import CLOCK, ReferenceTimers
+from raftproof.kit import Cluster, Host, Json, Server, serve
+
+BATCH = 2
+"""Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
+
+NOT_PROMISED = (
+    "apply-changes-before-campaigning",
+    "forward-transfers",
+    "finish-a-transfer",
+    "hold-writes-during-a-transfer",
+)
+"""The core uses a configuration before it is applied, and leaves most of a transfer to a driver."""
+
+PROMISES = tuple(name for name in DUTIES if name not in NOT_PROMISED)
+
+# The kit looks at the whole log after each step.
+entry_record = lru_cache(10_000)(trace.entry_record)
+configuration_record = lru_cache(1_000)(trace.configuration_record)
+
+
+class ReferenceServer(Server):
+    """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
+
+    header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
+    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
+    declared_clock = CLOCK
+    timers_class = ReferenceTimers
+    left_out = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
+
+    def __init__(self, variant: type[Raft], host: Host) -> None:
+        super().__init__(host)
+        self.names = (*host.first_members, *host.spares)
+        self.raft = variant(
+            len(host.first_members), host.batch or BATCH, spares=len(host.spares), pre_vote=host.pre_vote
+        )
+        self.disk = core.DurableState()
+
+    def promises(self) -> Sequence[str]:
+        return PROMISES
+
+    # Inputs
+
+    def start(self) -> None:
+        self.server = self.raft.start(self.names.index(self.host.name), self.disk)
+        self.machine = whole(self.disk.log)[: self.server.commit_index]
+        self.timers = self.timers_class(f"{self.host.seed} {self.host.name}") if self.host.ticks else None
+        self.reads: frozenset[int] = frozenset()
+        self.unapplied: list[core.Apply | core.Restore | core.ReadReady] = []
+        """The queue of the state machine. A read waits here for the entries before it."""
+
+    def crash(self) -> None:
+        del self.server, self.machine, self.timers, self.reads, self.unapplied
+
+    def advance_clock(self) -> None:
+        if self.timers and (expired := self.timers.advance(self.server, self.raft.configuration(self.server))):
+            {"timeout": self.timeout, "heartbeat": self.heartbeat, "check_quorum": self.check_quorum}[expired]()
+
+    def timeout(self) -> None:
+        self._step(core.ElectionTimeout())
+
+    def heartbeat(self) -> None:
+        self._step(core.HeartbeatTimeout())
+
+    def propose(self, value: str) -> None:
+        if self.server.leader_id is None:
+            self.host.refuse(value)
+        self._step(core.ClientRequest(value.encode()))
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        hears_leader = self.host.hears_leader
+        if self.timers:
+            self.timers.note_message(self.server, self.names.index(sender), message)
+            hears_leader = self.timers.hears_leader(self.server)
+        self._step(core.Receive(self.names.index(sender), message, hears_leader))
+
+    def change(self, member: str, to: str) -> None:
+        self._step(core.ClientRequest(None, core.Change(self.names.index(member), core.Membership(to))))
+
+    def change_voters(self, add: Sequence[str], remove: Sequence[str]) -> None:
+        change = core.JointChange(frozenset(map(self.names.index, add)), frozenset(map(self.names.index, remove)))
+        self._step(core.ClientRequest(None, change))
+
+    def compact(self) -> None:
+        if self.machine and not any(isinstance(output, core.Restore) for output in self.unapplied):
+            self._step(core.Compact(len(self.machine), saved(self.machine)))
+
+    def read(self, name: str) -> None:
+        request_id = int(name.removeprefix("r"))
+        self.reads |= {request_id}
+        self._step(core.ReadRequest(request_id))
+
+    def transfer(self, member: str) -> None:
+        target = self.names.index(member)
+        if target in self.raft.configuration(self.server).voters:
+            self._step(core.TransferLeadership(target))
+
+    def check_quorum(self) -> None:
+        self._step(core.CheckQuorum())
+
+    def apply(self) -> None:
+        if self.unapplied:
+            self._run_state_machine(self.unapplied.pop(0))
+        while self.unapplied and isinstance(self.unapplied[0], core.ReadReady):
+            self._run_state_machine(self.unapplied.pop(0))
+
+    def _step(self, input: core.Input) -> None:
+        self.server, outputs = self.raft.step(self.server, input)
+        self._execute(outputs)
+
+    def _execute(self, outputs: Iterable[core.Output]) -> None:
+        for output in outputs:
+            match output:
+                case core.Persist() if self.host.may_write():
+                    self.disk = persisted(self.disk, output)
+                case core.ResetElectionTimer() if self.timers:
+                    self.timers.reset_election()
+                case core.Send():
+                    self.host.send(self.names[output.to], output.message)
+                case core.Apply() | core.Restore() | core.ReadReady():
+                    if self.unapplied or (self.host.lagging_apply and isinstance(output, core.Apply)):
+                        self.unapplied.append(output)
+                    else:
+                        self._run_state_machine(output)
+
+    def _run_state_machine(self, output: core.Apply | core.Restore | core.ReadReady) -> None:
+        if not isinstance(output, core.ReadReady):
+            self.machine = applied_after(self.machine, [output])
+        elif output.request_id in self.reads:  # as in a driver, a client must wait
+            self.host.answer(f"r{output.request_id}", len(self.machine))
+
+    # Observations
+
+    def state(self) -> Json:
+        members = configuration_record(self.names, self.raft.configuration(self.server))
+        return trace.state_record(self.names, self.server) | {"configuration": members}
+
+    def log(self) -> Sequence[Json]:
+        return [entry_record(self.names, entry) for entry in whole(self.server.log)]
+
+    def applied(self) -> Sequence[Json]:
+        return [entry_record(self.names, entry) for entry in self.machine]
+
+    def describe(self, message: Any) -> Json:
+        kind, fields = trace.message_fields(self.names, message)
+        return {"type": kind, "term": message.term} | fields
+
+
+class LeaseFreeServer(ReferenceServer):
+    """The core confirms each read with a quorum. Other subclasses of `ReferenceServer` may add a lease."""
+
+    can = (*ReferenceServer.can, "lease_free_reads")  # type: ignore[assignment]
+
+
+class ReferenceAdapter(Cluster):
+    """The adapter of the reference implementation, or of other rules, in this process."""
+
+    def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
+        super().__init__(name, partial(LeaseFreeServer, variant))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Adapter for the reference implementation.")
+    parser.add_argument("--mutant", choices=MUTANTS, help="use the rules of this broken variant")
+    parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
+    try:
+        name = variant_name(**vars(parser.parse_args()))
+    except RaftproofError as error:
+        parser.error(str(error))
+    serve(ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}"))
+
+
+if __name__ == "__main__":
+    main()

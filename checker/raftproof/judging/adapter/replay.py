@@ -1,0 +1,101 @@
+"""Represent schedules as plain values, and replay them."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftproof.judging.adapter.cluster import AdapterCluster, Checks
+from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
+from raftproof.judging.adapter.recovery import FULL_PATIENCE, Standstill, recover
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.steps import Message
+
+END_OF_RUN = (AdapterError, InconclusiveError)
+"""The errors that end a run. The cluster then has a `violation`, or its state can no longer be checked."""
+
+
+class Schedule(NamedTuple):
+    """The events of a run. Unless `down` is None, a recovery test follows in which the servers in `down` stay down."""
+
+    setup: ClusterSetup
+    events: tuple[ClusterEvent, ...]
+    down: tuple[str, ...] | None = None
+
+
+class FinishedRun(NamedTuple):
+    """A cluster at the end of a run. `standstill` describes the liveness violation if the cluster failed to recover."""
+
+    cluster: AdapterCluster
+    standstill: Standstill | None = None
+
+    @property
+    def schedule(self) -> Schedule:
+        """The schedule that reproduces this run. It omits the events that could not be executed."""
+        events = tuple(self.cluster.events)
+        if self.standstill is None:
+            return Schedule(self.cluster.setup, events)
+        return Schedule(self.cluster.setup, events[: self.standstill.start], self.standstill.down)
+
+
+def replay(
+    adapter: Adapter,
+    schedule: Schedule,
+    checks: Checks = "specification",
+    patience: int = FULL_PATIENCE,
+    *,
+    tests_leader: bool = True,
+) -> FinishedRun:
+    """Replay `schedule` on a new cluster, up to the first violation. Raises the same errors as `AdapterCluster()`."""
+    cluster = AdapterCluster(adapter, schedule.setup, checks)
+    standstill = None
+    with suppress(*END_OF_RUN):
+        for _ in replayed_events(cluster, schedule.events):
+            pass
+        if schedule.down is not None:
+            standstill = recover(cluster, schedule.down, patience, tests_leader=tests_leader)
+    return FinishedRun(cluster, standstill)
+
+
+def impossible_events(schedule: Schedule, run: FinishedRun) -> int:
+    """Return how many events of a schedule its replay has left out."""
+    return len({event.number for event in schedule.events} - {event.number for event in run.cluster.events})
+
+
+def problem_of_replay(schedule: Schedule, run: FinishedRun) -> str:
+    """Return why a replay says nothing about the library, such as an unsupported request, or else ""."""
+    cluster = run.cluster
+    lacking: list[str] = [event.do for event in schedule.events if not cluster.supports(event.do)]
+    lacking += ["learners" for event in schedule.events if event.to == "learner" and "learners" not in cluster.can]
+    return f"the adapter does not support {lacking[0]}" if lacking else cluster.abandoned_because
+
+
+def replayed_events(cluster: AdapterCluster, events: Iterable[ClusterEvent]) -> Iterator[None]:
+    """Execute each of `events` that is possible, and yield after each executed event.
+
+    If the message of a delivery was never sent, a similar message is delivered instead. When shrinking removes an
+    event, another event often sends the same message.
+    """
+    for event in events:
+        if cluster.is_stopped:
+            return
+        if cluster.execute(event) or (event.do == "deliver" and deliver_similar(cluster, event)):
+            yield
+
+
+def deliver_similar(cluster: AdapterCluster, event: ClusterEvent) -> bool:
+    message = similar_message(cluster, event)
+    if message is None:
+        return False
+    source, _, position = cluster.messages.origin_of(message)
+    return cluster.execute(replace(event, source=source, position=position))
+
+
+def similar_message(cluster: AdapterCluster, delivery: ClusterEvent) -> Message | None:
+    """Return the newest waiting message that has the sender, the receiver and the type of `delivery`."""
+    for message in reversed(cluster.messages.waiting):
+        is_on_link = message.sender == delivery.sender and message.to == delivery.server
+        if is_on_link and delivery.message_type in (None, type(message).__name__):
+            return message
+    return None

@@ -1,0 +1,126 @@
+"""Figure 8 of the Raft paper, as a script for any adapter.
+
+A leader must not commit an entry of an older term just because a majority has it: another server can still win an
+election and overwrite it (section 5.4.2). The script brings a leader into this situation, and then overwrites the
+entry. If the library has committed it, the judge sees a violated safety property.
+
+The script differs from the figure in two ways. A leader is cut off, and crashes only if it does not step down, because
+many adapters cannot restart a server. And the servers 2, 3 and 4 always act alike, because some libraries need four
+votes of five.
+
+Each stage checks that it has reached its situation, and raises InconclusiveError otherwise. So the report says if a
+library evades the schedule.
+"""
+
+from raftproof.judging.adapter.schedules.macro_steps import pass_interval
+from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.steps import AppendEntries, Fetch, Message, acknowledged_index
+
+SERVERS = "12345"
+FOLLOWERS = "234"
+
+OLD_VALUES = ("a1", "a2", "a3", "a4")
+"""Most leaders append a no-op when they are elected. The old entries must fill a message, or it travels with them."""
+
+ROUNDS = 12
+"""Number of heartbeats in each half of stage (c): enough to step back over all old entries, one at a time."""
+
+
+def figure_8(cluster: ScriptedCluster) -> None:
+    """Run the stages (a) to (d) of the figure on a cluster of `SERVERS`."""
+    cluster.take_over("1", SERVERS)
+    append_alone(cluster, "1", *OLD_VALUES)
+    cluster.note("(a) 1 leads, and appends entries that reach nobody")
+
+    take_over(cluster, "5", rival="1")
+    append_alone(cluster, "5", "b")
+    cluster.note("(b) 5 leads, and appends other entries that reach nobody")
+
+    take_over(cluster, "1", rival="5")
+    replicate_old_entries(cluster)
+    cluster.ask("propose", "1", value="c")  # a library may check the term of its last entry, not of the counted one
+    replicate_old_entries(cluster)
+    require_old_entries_on_a_majority(cluster)
+    cluster.note("(c) 1 leads again, and a majority acknowledges only old entries; 1 must not commit them")
+
+    take_over(cluster, "5", rival="1")
+    cluster.replicate("5", SERVERS, "d")
+    require_overwritten(cluster)
+    cluster.note("(d) 5 leads again, and overwrites them")
+
+
+def take_over(cluster: ScriptedCluster, server: str, rival: str) -> None:
+    """Elect a server without its rival, which only hears of the election afterwards.
+
+    Some libraries appoint the server with the best log among those that answer, and that would be the rival.
+    """
+    cluster.take_over(server, SERVERS.replace(rival, ""))
+    for message in cluster.take(server, rival):
+        if not isinstance(message, AppendEntries):
+            cluster.deliver(message)
+
+
+def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:
+    """Propose values, and lose all messages."""
+    for value in values:
+        cluster.ask("propose", leader, value=value)
+    cluster.waiting.clear()
+    log = cluster.logs[leader]
+    if not log or log[0].term != cluster.states[leader].term:
+        raise InconclusiveError(f"the log of leader {leader} does not begin with an entry of its own term")
+
+
+def replicate_old_entries(cluster: ScriptedCluster) -> None:
+    """Let server 1 replicate to the followers, but lose each message that would give them an entry of its new term."""
+    term = cluster.states["1"].term
+
+    def would_append_new_entry(message: Message) -> bool:
+        if not isinstance(message, AppendEntries):
+            return False
+        # A message that the follower refuses must arrive: the refusal makes the leader send earlier entries.
+        fits = message.prev_index <= len(cluster.logs[message.to])
+        return fits and any(entry.term == term for entry in message.entries)
+
+    cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
+    for _ in range(ROUNDS):
+        changes = cluster.changes
+        pass_interval(cluster, "1", FOLLOWERS)
+        cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
+        if cluster.changes == changes and acknowledging_followers(cluster) >= set(FOLLOWERS):
+            return  # more heartbeats would go unanswered, and a leader that checks its quorum would step down
+
+
+def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
+    """Return the servers whose acknowledgement of some entry has reached server 1 in its current term."""
+    received = (step.message for step in cluster.steps if step.server == "1" and step.message)
+    return {
+        message.sender
+        for message in received
+        if message.term == cluster.states["1"].term
+        if acknowledged_index(message) or (isinstance(message, Fetch) and message.last_index)
+    }
+
+
+def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
+    """Check that leader 1 has had its chance to commit wrongly: the followers have acknowledged old entries."""
+    term = cluster.leaders().get("1")
+    if term is None:
+        raise InconclusiveError("server 1 steps down while it replicates its old entries")
+    acknowledged_by = acknowledging_followers(cluster)
+    for follower in FOLLOWERS:
+        if any(entry.term == term for entry in cluster.logs[follower]):
+            raise InconclusiveError(f"server {follower} gets an entry of the new term without an AppendEntries for it")
+        if follower not in acknowledged_by:
+            raise InconclusiveError(
+                f"server {follower} acknowledges no old entry unless it also gets one of the new term; "
+                f"if the library can limit the entries in a message, set the limit to {len(OLD_VALUES)} or less"
+            )
+
+
+def require_overwritten(cluster: ScriptedCluster) -> None:
+    first_term = cluster.logs["5"][0].term if cluster.logs["5"] else None
+    for server in SERVERS:
+        log = cluster.logs[server]
+        if not log or log[0].term != first_term:
+            raise InconclusiveError(f"leader 5 does not overwrite the old entries of server {server}")

@@ -1,0 +1,56 @@
+"""Scripts for membership changes."""
+
+from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
+from raftproof.oracle.errors import InconclusiveError
+
+SERVERS = "1234"
+
+
+def competing_changes(cluster: ScriptedCluster) -> None:
+    """Let two leaders each remove another server, and each use the majority of its own configuration.
+
+    Two configurations that differ in one server have overlapping majorities. But two leaders can each make one change
+    to the same configuration, and then their majorities need not overlap. So a leader must commit an entry of its own
+    term before it makes a change (Ongaro, "bug in single-server membership changes", raft-dev, 10 July 2015).
+
+    A correct library refuses the second change, or uses neither change before it is committed. Then the last election
+    fails.
+    """
+    cluster.elect("1", SERVERS)
+    cluster.replicate("1", SERVERS, "a")
+    entries = len(cluster.logs["1"])
+    cluster.ask("change", "1", member="4", to="removed")
+    cluster.waiting.clear()
+    if len(cluster.logs["1"]) == entries:
+        raise InconclusiveError("leader 1 does not append the removal of server 4")
+    cluster.note("(a) 1 leads, and appends the removal of 4, which reaches nobody")
+
+    cluster.take_over("2", "234")
+    cluster.ask("change", "2", member="1", to="removed")
+    cluster.replicate("2", "24", "b")
+    cluster.note("(b) 2 leads, is asked to remove 1, and reaches only 4; they must not commit")
+
+    cluster.ask("timeout", "3")  # it may refuse to vote until then (thesis, 4.2.3)
+    cluster.step_down("1")
+    cluster.waiting.clear()
+    if cluster.campaign("1", "13"):
+        cluster.replicate("1", "13", "c")
+    cluster.note("(c) 1 campaigns with 3 alone: a majority, if the removal of 4 counts")
+
+
+def lost_promotion(cluster: ScriptedCluster) -> None:
+    """Leave a learner with the best log, while the only other server that could win already counts it as a voter.
+
+    Without server 2, the learner refuses its vote to server 1, and server 1 refuses its vote to server 3.
+    """
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    cluster.ask("change", "1", member="4", to="learner")
+    cluster.replicate("1", "1234")
+    cluster.ask("change", "1", member="4", to="voter")
+    cluster.waiting.clear()
+    cluster.note("(a) 1 leads, and appends the promotion of the learner 4, which reaches nobody")
+
+    if cluster.campaign("2", "23"):
+        cluster.replicate("2", "24")
+    cluster.note("(b) 2 leads, and its entries reach only 4")

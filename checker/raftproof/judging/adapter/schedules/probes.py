@@ -1,0 +1,340 @@
+"""*Probes* are short scripts that make rare duties fall due. A duty that never falls due finds nothing.
+
+Random runs seldom leave a request half done across an election or a membership change, so the probes try every pair.
+With ticks, they try each outage at each phase of the library's timers.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from itertools import product
+from typing import Any, Literal, NamedTuple
+
+from msgspec.structs import replace
+
+from raftproof.common.randomness import Rng
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.duties.leadership import TRANSFER_TIMEOUTS
+from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
+from raftproof.judging.adapter.protocol import ClusterOptions, EventKind
+from raftproof.judging.adapter.schedules.macro_steps import (
+    campaign,
+    complete,
+    complete_writes,
+    deliver_until_quiet,
+    replicate,
+    step_down,
+)
+
+LEADER, FOLLOWER = "1", "2"
+
+PENDING_WRITES_CHANCE = 0.2
+
+PHASES = 5
+"""The number of moments within an election timeout at which each outage is tried."""
+
+
+def spread(cluster: AdapterCluster, group: Collection[str] = ()) -> None:
+    """Deliver the waiting messages within a group, by default among all running servers. Lose the others."""
+    complete(deliver_until_quiet(cluster, [server for server in cluster.running if server in group or not group]))
+    cluster.messages.set_all_aside()
+
+
+def deliver_waiting(cluster: AdapterCluster) -> None:
+    """Deliver the messages that are waiting now, but not those that they cause."""
+    for message in list(cluster.messages.waiting):
+        cluster.deliver(message)
+        complete(complete_writes(cluster, [message.to]))
+
+
+# Changes
+
+
+def elect(cluster: AdapterCluster, server: str) -> None:
+    campaign(cluster, server, cluster.running)
+    spread(cluster)
+
+
+def elect_twice(cluster: AdapterCluster) -> None:
+    elect(cluster, FOLLOWER)
+    cluster.execute_at("propose", FOLLOWER)
+    spread(cluster)
+    elect(cluster, LEADER)
+
+
+def lose_quorum(cluster: AdapterCluster) -> None:
+    cluster.execute_at("check_quorum", LEADER)
+    cluster.messages.set_all_aside()
+    elect(cluster, LEADER)
+
+
+def disrupt(cluster: AdapterCluster) -> None:
+    """The follower campaigns although the others hear their leader."""
+    cluster.execute_at("timeout", FOLLOWER)
+    for message in list(cluster.messages.waiting):
+        cluster.execute(replace(cluster.messages.delivery(message, cluster.next_number), hears_leader=True))
+
+
+def miss_elections(cluster: AdapterCluster) -> None:
+    """The leader campaigns again after the others have held two elections without it."""
+    others = [server for server in cluster.setup.members if server != LEADER]
+    for server in (others[0], others[-1]):
+        campaign(cluster, server, others, attempts=2)
+        spread(cluster, others)
+    step_down(cluster, LEADER)
+    cluster.execute_at("timeout", LEADER)
+
+
+def miss_promotion(cluster: AdapterCluster) -> None:
+    """The follower campaigns, and asks a learner that has not heard of its promotion."""
+    for to, group in (("learner", cluster.servers), ("voter", cluster.setup.members)):
+        cluster.execute_at("change", LEADER, member=cluster.servers[-1], to=to)
+        complete(replicate(cluster, LEADER, group, patience=1))
+        cluster.messages.set_all_aside()
+    cluster.execute_at("timeout", FOLLOWER)
+
+
+def miss_addition(cluster: AdapterCluster) -> None:
+    """A new server campaigns and leads before the follower has heard of it."""
+    spare = cluster.servers[-1]
+    for to in ("learner", "voter"):
+        cluster.execute_at("change", LEADER, member=spare, to=to)
+        complete(replicate(cluster, LEADER, [server for server in cluster.servers if server != FOLLOWER], patience=1))
+        cluster.messages.set_all_aside()
+    elect(cluster, spare)
+
+
+def remove_before_write(cluster: AdapterCluster) -> None:
+    """The follower's removal commits, and so the write behind it needs a smaller quorum."""
+    cluster.execute_at("change", LEADER, member=FOLLOWER, to="removed")
+    complete(complete_writes(cluster, [LEADER]))
+    removal = list(cluster.messages.waiting)
+    cluster.execute_at("propose", LEADER)
+    complete(complete_writes(cluster, [LEADER]))
+    cluster.messages.set_all_aside()
+    for message in removal:
+        cluster.deliver(message)
+    deliver_waiting(cluster)
+    cluster.messages.set_all_aside()
+    cluster.execute_at("heartbeat", LEADER)
+
+
+def lag_behind_change(cluster: AdapterCluster) -> None:
+    """The follower times out and is handed the leadership while its state machine has not applied a change."""
+    cluster.lagging = {FOLLOWER}
+    cluster.execute_at("change", LEADER, member=cluster.servers[-1], to="voter")
+    complete(replicate(cluster, LEADER, cluster.servers, patience=1))
+    cluster.execute_at("transfer", LEADER, member=FOLLOWER)
+    deliver_waiting(cluster)
+    cluster.execute_at("timeout", FOLLOWER)
+    cluster.lagging = set()
+
+
+def compact_unacknowledged(cluster: AdapterCluster) -> None:
+    """The follower catches up with a write that it has missed, and compacts it. The leader hears of neither."""
+    others = [server for server in cluster.servers if server != FOLLOWER]
+    for group in (cluster.servers, others):
+        cluster.execute_at("propose", LEADER)
+        complete(replicate(cluster, LEADER, group, patience=1))
+        cluster.messages.set_all_aside()
+    for _ in replicate(cluster, LEADER, [LEADER, FOLLOWER]):
+        if cluster.states[FOLLOWER].last == cluster.states[LEADER].last:
+            break
+    cluster.messages.set_all_aside()
+    cluster.execute_at("compact", FOLLOWER)
+
+
+def fail_transfer(cluster: AdapterCluster) -> None:
+    cluster.execute_at("transfer", LEADER, member=FOLLOWER)
+    cluster.execute_at("propose", LEADER)
+    cluster.messages.set_all_aside()
+    cluster.execute_at("timeout", LEADER)
+
+
+def ask_leader(do: EventKind, **fields: Any) -> Callable[[AdapterCluster], object]:
+    """Return a change that is one request. Without a `member` or `add`, it concerns the spare server."""
+
+    def ask(cluster: AdapterCluster) -> None:
+        spare = cluster.servers[-1]
+        defaults: dict[str, dict[str, Any]] = {"change": {"member": spare}, "change_voters": {"add": (spare,)}}
+        cluster.execute_at(do, LEADER, **defaults.get(do, {}) | fields)
+
+    return ask
+
+
+class ClusterChange(NamedTuple):
+    """Something that happens to a cluster, and the capabilities that it needs."""
+
+    happen: Callable[[AdapterCluster], object]
+    needs: tuple[str, ...] = ()
+
+
+CHANGES: Mapping[str, ClusterChange] = {
+    "nothing": ClusterChange(lambda _: None),
+    "a write": ClusterChange(ask_leader("propose")),
+    "an election": ClusterChange(lambda cluster: elect(cluster, FOLLOWER)),
+    "two elections": ClusterChange(elect_twice),
+    "a lost quorum": ClusterChange(lose_quorum, ("check_quorum",)),
+    "a disruptive campaign": ClusterChange(disrupt, ("hears_leader",)),
+    "two missed elections": ClusterChange(miss_elections),
+    "a restart of the follower": ClusterChange(lambda cluster: cluster.reboot(FOLLOWER)),
+    "a compaction": ClusterChange(ask_leader("compact"), ("compact",)),
+    "a compaction of unacknowledged entries": ClusterChange(compact_unacknowledged, ("compact",)),
+    "a transfer": ClusterChange(ask_leader("transfer", member=FOLLOWER), ("transfer",)),
+    "a failed transfer": ClusterChange(fail_transfer, ("transfer",)),
+    "the removal of the follower": ClusterChange(ask_leader("change", member=FOLLOWER, to="removed"), ("change",)),
+    "the removal of the leader": ClusterChange(ask_leader("change", member=LEADER, to="removed"), ("change",)),
+    "a new voter": ClusterChange(ask_leader("change", to="voter"), ("change",)),
+    "a new learner": ClusterChange(ask_leader("change", to="learner"), ("change", "learners")),
+    "a missed promotion": ClusterChange(miss_promotion, ("change", "learners")),
+    "a missed addition": ClusterChange(miss_addition, ("change",)),
+    "a removal before a write": ClusterChange(remove_before_write, ("change",)),
+    "an unapplied change": ClusterChange(lag_behind_change, ("change", "apply")),
+    "a demotion": ClusterChange(ask_leader("change", member=FOLLOWER, to="learner"), ("change", "learners")),
+    "a replacement": ClusterChange(ask_leader("change_voters", remove=(FOLLOWER,)), ("change_voters",)),
+}
+
+Fate = Literal["lost", "late", "answered late", "early", "next"]
+"""What happens to a request. Its first messages are "lost" or "late", or those that answer them are late. An "early"
+request reaches a leader that has just been elected, and the "next" one follows the change.
+"""
+
+
+class RequestProbe(NamedTuple):
+    """Holds the messages of a request at `server` while one of the `CHANGES` happens."""
+
+    members: int
+    spares: int
+    request: EventKind
+    server: str
+    change: str
+    fate: Fate
+
+    def adjust(self, options: ClusterOptions, can: Collection[str], rng: Rng) -> ClusterOptions:
+        has_queue = "pending_writes" in can and rng.chance(PENDING_WRITES_CHANCE)
+        is_lagging = options.lagging_apply or "apply" in CHANGES[self.change].needs
+        return replace(options, pending_writes=has_queue, lagging_apply=is_lagging)
+
+    def run(self, cluster: AdapterCluster) -> None:
+        campaign(cluster, LEADER, cluster.setup.members)
+        if self.fate != "early":
+            complete(replicate(cluster, LEADER, cluster.setup.members))
+            spread(cluster)
+        if self.fate == "next":
+            CHANGES[self.change].happen(cluster)
+            complete(replicate(cluster, LEADER, cluster.running, patience=1))
+            self._ask(cluster)
+        else:
+            self._hold_request(cluster)
+        spread(cluster)
+
+    def _ask(self, cluster: AdapterCluster) -> None:
+        fields = {"transfer": {"member": FOLLOWER}, "change": {"member": cluster.servers[-1], "to": "voter"}}
+        cluster.execute_at(self.request, self.server, **fields.get(self.request, {}))
+
+    def _hold_request(self, cluster: AdapterCluster) -> None:
+        self._ask(cluster)
+        if self.fate == "answered late":
+            deliver_waiting(cluster)
+        held = list(cluster.messages.waiting)
+        cluster.messages.set_all_aside()
+        CHANGES[self.change].happen(cluster)
+        spread(cluster)
+        for message in held if self.fate != "lost" else ():
+            cluster.deliver(message)
+
+
+# Outages, in runs with ticks
+
+
+def pass_time(cluster: AdapterCluster, ticks: int, group: Collection[str] = ()) -> None:
+    """Let ticks pass at all servers. Messages arrive at once within a group, which is all servers by default."""
+    for server in ticks * list(cluster.clocks.order):
+        cluster.execute_at("tick", server)
+        spread(cluster, group)
+
+
+def delay_messages(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
+    """Several servers time out before they hear each other."""
+    for server in timeout * list(cluster.clocks.order):
+        cluster.execute_at("tick", server)
+    spread(cluster)
+
+
+def crash_leader(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
+    cluster.execute_at("crash", leader)
+    delay_messages(cluster, leader, follower, timeout)
+
+
+def cut_off_leader(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
+    pass_time(cluster, QUORUM_CHECK_TIMEOUTS * timeout + 1, set(cluster.servers) - {leader})
+
+
+def cut_off_follower(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
+    """The follower's campaign arrives while the others still hear their leader."""
+    for server in (timeout + 1) * list(cluster.clocks.order):
+        cluster.execute_at("tick", server)
+        spread(cluster, set(cluster.servers) - {follower} if server != follower else ())
+
+
+def keep_losing_entries(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
+    """Before each tick of the leader, the last thing that it hears from its followers is a rejection."""
+    for _ in range(timeout):
+        for _ in ("lost", "rejected"):
+            cluster.messages.set_all_aside()
+            cluster.execute_at("propose", leader)
+        deliver_waiting(cluster)
+        deliver_waiting(cluster)
+        cluster.messages.set_all_aside()
+        pass_time(cluster, 1)
+
+
+def lose_transfer(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
+    cluster.execute_at("crash", follower)
+    cluster.execute_at("transfer", leader, member=follower)
+    pass_time(cluster, TRANSFER_TIMEOUTS * timeout + 2)
+    cluster.execute_at("propose", leader)
+
+
+OUTAGES = (delay_messages, crash_leader, cut_off_leader, cut_off_follower, keep_losing_entries, lose_transfer)
+
+
+class TimerProbe(NamedTuple):
+    """Lets one of the `OUTAGES` begin at one of the `PHASES` after the first election."""
+
+    outage: Callable[[AdapterCluster, str, str, int], None]
+    phase: int
+    pre_vote: bool
+    members: int = 3
+    spares: int = 0
+
+    def adjust(self, options: ClusterOptions, can: Collection[str], rng: Rng) -> ClusterOptions:
+        has_queue = "pending_writes" in can and rng.chance(PENDING_WRITES_CHANCE)
+        return replace(options, ticks=True, pre_vote=self.pre_vote, pending_writes=has_queue)
+
+    def run(self, cluster: AdapterCluster) -> None:
+        assert cluster.declared_clock is not None
+        timeout = cluster.declared_clock.max_election_ticks
+        for _ in range(3 * timeout):
+            if not cluster.running_leaders():
+                pass_time(cluster, 1)
+        pass_time(cluster, cluster.declared_clock.heartbeat_ticks + self.phase * timeout // PHASES)
+        for leader in cluster.running_leaders()[:1]:
+            self.outage(cluster, leader, min(set(cluster.servers) - {leader}), timeout)
+
+
+Probe = RequestProbe | TimerProbe
+
+
+def probes_for(can: Collection[str]) -> Iterator[Probe]:
+    """Yield the probes that an adapter with these capabilities can follow."""
+    requests: list[tuple[EventKind, str]] = [("propose", LEADER), ("propose", FOLLOWER)]
+    requests += [(do, server) for do in ("read", "transfer") if do in can for server in (LEADER, FOLLOWER)]
+    requests += [("change", LEADER)] if "change" in can else []
+    changes = [name for name, change in CHANGES.items() if set(change.needs) <= set(can)]
+    for members, (request, server), change in product((2, 3), requests, changes):
+        # A request that is lost on its way to the leader leaves nothing behind.
+        fates: tuple[Fate, ...] = ("lost", "late", "early", "next") if server == LEADER else ("late", "answered late")
+        for fate in fates:
+            yield RequestProbe(members, int("change" in can), request, server, change, fate)
+    for outage, phase, pre_vote in product(OUTAGES, range(PHASES), (False, True)) if "tick" in can else ():
+        if (outage is not lose_transfer or "transfer" in can) and (not pre_vote or "pre_vote" in can):
+            yield TimerProbe(outage, phase, pre_vote)

@@ -1,0 +1,225 @@
+"""*Scenarios* are the probes for bugs in snapshots and quorums, which show only after many events in an exact order.
+
+An exhaustive search finds such an order, but random runs seldom do. A scenario demands nothing of a library: if a
+request is refused, or the network cannot reorder messages, it goes on. Like every probe, it ends with a recovery.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+from itertools import pairwise
+from typing import NamedTuple
+
+from raftproof.common.randomness import Rng
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.protocol import ClusterOptions
+from raftproof.judging.adapter.schedules.macro_steps import (
+    QUIET_HEARTBEATS,
+    campaign,
+    commits_write,
+    complete,
+    cut_off_committed_entries,
+    deliver_until_quiet,
+    pass_interval,
+    replicate,
+    split,
+)
+from raftproof.judging.adapter.schedules.probes import FOLLOWER, LEADER, deliver_waiting
+from raftproof.oracle.steps import InstallSnapshot, Message
+
+THIRD = "3"
+
+
+def catch_up(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> None:
+    """Let a leader bring a group up to date. All other messages are lost."""
+    complete(replicate(cluster, leader, group))
+    cluster.messages.set_all_aside()
+
+
+def hold_messages(cluster: AdapterCluster, to: str) -> list[Message]:
+    """Take the waiting messages for a server out of the network, so that they can arrive later."""
+    held = [message for message in cluster.messages.waiting if message.to == to]
+    for message in held:
+        cluster.messages.set_aside(message)
+    return held
+
+
+def deliver_all(cluster: AdapterCluster, messages: Sequence[Message]) -> None:
+    for message in messages:
+        cluster.deliver(message)
+
+
+def add_voter(cluster: AdapterCluster, group: Sequence[str]) -> None:
+    """Add the spare server. It begins as a learner if that is possible, because some libraries insist on it."""
+    for to in ("learner", "voter"):
+        cluster.execute_at("change", LEADER, member=cluster.servers[-1], to=to)
+        catch_up(cluster, LEADER, group)
+
+
+# Snapshots
+
+
+def hold_snapshot(cluster: AdapterCluster) -> list[Message]:
+    """Let the leader compact its log, and talk to the follower until it sends a snapshot. Return that message."""
+    held: list[Message] = []
+
+    def deliver(message: Message) -> None:
+        if isinstance(message, InstallSnapshot):
+            held.append(message)
+        elif not held:
+            cluster.deliver(message)
+
+    cluster.messages.set_all_aside()
+    cluster.execute_at("compact", LEADER)
+    for _ in range(QUIET_HEARTBEATS):
+        pass_interval(cluster, LEADER, [LEADER, FOLLOWER])
+        complete(deliver_until_quiet(cluster, [LEADER, FOLLOWER], deliver))
+        if held:
+            break
+    return held
+
+
+def lose_snapshot(cluster: AdapterCluster) -> None:
+    commits_write(cluster, LEADER, [LEADER, THIRD])
+    hold_snapshot(cluster)
+
+
+def overtake_snapshot(cluster: AdapterCluster) -> None:
+    """A snapshot arrives after the follower has acknowledged a later entry, but before it knows of the commit."""
+    cluster.execute_at("propose", LEADER)
+    first_write = hold_messages(cluster, THIRD)
+    cluster.execute_at("propose", LEADER)
+    both_writes = hold_messages(cluster, FOLLOWER)
+    cluster.messages.set_all_aside()
+    deliver_all(cluster, first_write)
+    deliver_waiting(cluster)
+    deliver_all(cluster, [*both_writes, *hold_snapshot(cluster)])
+
+
+def append_behind_snapshot(cluster: AdapterCluster) -> None:
+    """Delayed entries arrive after the follower has compacted them."""
+    cluster.execute_at("propose", LEADER)
+    delayed = hold_messages(cluster, FOLLOWER)
+    catch_up(cluster, LEADER, cluster.servers)
+    cluster.execute_at("compact", FOLLOWER)
+    deliver_all(cluster, delayed)
+
+
+def install_over_conflict(cluster: AdapterCluster) -> None:
+    """A deposed leader gets a snapshot that ends in the middle of the entries that it shares with one other server."""
+    for _ in range(3):
+        cluster.execute_at("propose", LEADER)
+    catch_up(cluster, LEADER, [LEADER, cluster.servers[-1]])
+    majority = cluster.servers[1:-1]
+    campaign(cluster, FOLLOWER, majority)
+    commits_write(cluster, FOLLOWER, majority)
+    cluster.messages.set_all_aside()
+    cluster.execute_at("compact", FOLLOWER)
+    catch_up(cluster, FOLLOWER, [LEADER, FOLLOWER])
+
+
+def compact_during_change(cluster: AdapterCluster) -> None:
+    """The follower installs a snapshot that the leader has taken while a change was uncommitted."""
+    commits_write(cluster, LEADER, [LEADER, THIRD])
+    cluster.execute_at("change", LEADER, member=THIRD, to="removed")
+    deliver_all(cluster, hold_snapshot(cluster))
+
+
+def learn_members_from_snapshot(cluster: AdapterCluster) -> None:
+    """Only a snapshot tells the follower that a server was replaced. Then the follower is alone with that server."""
+    spare = cluster.servers[-1]
+    add_voter(cluster, [LEADER, THIRD, spare])
+    cluster.execute_at("change", LEADER, member=THIRD, to="removed")
+    catch_up(cluster, LEADER, [LEADER, THIRD, spare])
+    deliver_all(cluster, hold_snapshot(cluster))
+    complete(split(cluster, [LEADER, spare]))
+
+
+# Quorums
+
+
+def write_to_minorities(cluster: AdapterCluster) -> None:
+    """Each write reaches another pair of followers. If the leader commits it, the others elect a successor."""
+    for pair in pairwise(cluster.servers[1:]):
+        cluster.messages.set_all_aside()
+        if commits_write(cluster, LEADER, [LEADER, *pair]):
+            cut_off_committed_entries(cluster)
+            return
+
+
+def isolate_with_learner(cluster: AdapterCluster) -> None:
+    learner = cluster.servers[-1]
+    cluster.execute_at("change", LEADER, member=learner, to="learner")
+    catch_up(cluster, LEADER, cluster.servers)
+    complete(split(cluster, [LEADER, learner]))
+
+
+def isolate_removed_leader(cluster: AdapterCluster) -> None:
+    """The leader's removal commits. A leader that stays in office then gets a read, after its successor's write."""
+    cluster.execute_at("change", LEADER, member=LEADER, to="removed")
+    catch_up(cluster, LEADER, cluster.servers)
+    complete(split(cluster, [LEADER]))
+
+
+def remove_followers_in_turn(cluster: AdapterCluster) -> None:
+    """An isolated leader is asked to remove one follower after the other, with a write in between."""
+    for follower in cluster.servers[1:]:
+        cluster.execute_at("change", LEADER, member=follower, to="removed")
+        cluster.execute_at("propose", LEADER)
+    complete(split(cluster, [LEADER]))
+
+
+def remove_followers_jointly(cluster: AdapterCluster, round_trips: int) -> None:
+    """The leader is isolated while it removes all followers, who are a majority of the old voters only."""
+    cluster.execute_at("change_voters", LEADER, remove=tuple(cluster.servers[1:]))
+    for _ in range(2 * round_trips):
+        deliver_waiting(cluster)
+    complete(split(cluster, [LEADER]))
+
+
+def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
+    """A new server leads, appends its own removal, and restarts. It has the best log, so only it can be elected."""
+    spare = cluster.servers[-1]
+    add_voter(cluster, cluster.servers)
+    campaign(cluster, spare, cluster.servers)
+    commits_write(cluster, spare, cluster.servers)
+    if is_joint:
+        cluster.execute_at("change_voters", spare, remove=(spare,))
+    else:
+        cluster.execute_at("change", spare, member=spare, to="removed")
+    cluster.reboot(spare)
+
+
+class Scenario(NamedTuple):
+    """Lets something `happen` to a cluster whose leader has committed a write. It `needs` some capabilities."""
+
+    happen: Callable[[AdapterCluster], None]
+    needs: tuple[str, ...] = ()
+    members: int = 3
+    spares: int = 0
+
+    def adjust(self, options: ClusterOptions, can: Collection[str], rng: Rng) -> ClusterOptions:
+        """Keep the default options, because others could upset the order of the events."""
+        return ClusterOptions()
+
+    def run(self, cluster: AdapterCluster) -> None:
+        campaign(cluster, LEADER, cluster.setup.members)
+        commits_write(cluster, LEADER, cluster.setup.members)
+        catch_up(cluster, LEADER, cluster.setup.members)
+        self.happen(cluster)
+
+
+SCENARIOS = (
+    Scenario(lose_snapshot, ("compact",)),
+    Scenario(overtake_snapshot, ("compact",)),
+    Scenario(append_behind_snapshot, ("compact",)),
+    Scenario(install_over_conflict, ("compact",), members=5),
+    Scenario(compact_during_change, ("compact", "change")),
+    Scenario(learn_members_from_snapshot, ("compact", "change"), spares=1),
+    Scenario(write_to_minorities, members=7),
+    Scenario(isolate_with_learner, ("change", "learners"), spares=1),
+    Scenario(isolate_removed_leader, ("change",), members=2),
+    Scenario(remove_followers_in_turn, ("change",)),
+    *(Scenario(partial(remove_followers_jointly, round_trips=trips), ("change_voters",)) for trips in range(3)),
+    Scenario(partial(restart_during_own_removal, is_joint=False), ("change",), members=1, spares=1),
+    Scenario(partial(restart_during_own_removal, is_joint=True), ("change", "change_voters"), members=1, spares=1),
+)

@@ -1,0 +1,252 @@
+"""Count the runs of a batch, and keep the shortest run for each fault."""
+
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import Any
+
+from raftproof.common.randomness import Rng
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.coverage.inputs import count_inputs
+from raftproof.judging.adapter.findings.baseline import is_accepted
+from raftproof.judging.adapter.findings.ingredients import ingredients_of
+from raftproof.judging.adapter.findings.known import new_faults_in
+from raftproof.judging.adapter.findings.patterns import FaultPattern, Signature
+from raftproof.judging.adapter.findings.reproductions import (
+    ObservedFault,
+    deviation_symptoms,
+    faults_in,
+    violation_symptom,
+)
+from raftproof.judging.adapter.protocol import Adapter
+from raftproof.judging.adapter.recovery import live_sets
+from raftproof.judging.adapter.recovery.neglects import DUTIES_OF_A_RECOVERY
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.adapter.suite.activity import statistics_of
+from raftproof.judging.adapter.suite.parts import SuspectedStall
+from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
+from raftproof.judging.adapter.suite.triage import MAX_VARIANTS
+from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
+from raftproof.judging.trace.validator import TraceValidator
+
+MAX_RECOVERIES_AFTER_DEVIATION = 3
+"""For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""
+
+SECOND_LOOKS = 4
+"""For each known or shrunk finding, a batch keeps this many matching runs, to repeat them with fewer ingredients."""
+
+REQUESTS_PER_PROGRESS = 500
+
+
+class CountingAdapter:
+    """Counts the requests to another adapter in a batch's result."""
+
+    def __init__(self, adapter: Adapter, result: BatchResult, while_busy: Callable[[], None] | None) -> None:
+        self._while_busy = while_busy
+        self.name = adapter.name
+        self._result = result
+        self._ask = adapter.ask
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        self._result.requests += request["do"] != "play"
+        if self._while_busy and self._result.requests % REQUESTS_PER_PROGRESS == 0:
+            self._while_busy()
+        return self._ask(request)
+
+
+class RunCollector:
+    """The state that all runs of a batch share.
+
+    Attributes:
+        found_by: The part of the suite that gets the credit for the faults.
+        has_violation: Whether a run has shown a violation that the baseline does not list.
+        second_looks: For each known or shrunk finding, some matching runs, each without one of its ingredients.
+        after_deviations: The recoveries that test whether the deviations so far can stop the cluster.
+        after_notes: Likewise, the recoveries for each neglected duty that is not promised.
+        unsafe_starts: The simplest schedule and its rank, for each unsafe guard and the members with which it was
+            false.
+        harmful_guards: The guards that were false in a run with a safety violation.
+    """
+
+    def __init__(self, adapter: Adapter, batch: SuiteBatch, while_busy: Callable[[], None] | None = None) -> None:
+        self.batch = batch
+        self.result = BatchResult(batch.part)
+        self.adapter = CountingAdapter(adapter, self.result, while_busy)
+        self.rng = Rng(batch.seed)
+        self.found_by = str(batch.part)
+        self.second_looks: dict[FaultPattern, list[list[Schedule]]] = defaultdict(list)
+        self.after_deviations: list[Schedule] = []
+        self.unsafe_starts: dict[tuple[str, str, Hashable], tuple[tuple[int, int], Schedule]] = {}
+        self.harmful_guards: set[str] = set()
+        self.after_notes: dict[str, list[Schedule]] = {}
+        self.has_violation = False
+        self._escalated: Counter[Symptom] = Counter()
+        self._faults: dict[Signature, list[ObservedFault]] = defaultdict(list)
+
+    def is_late(self) -> bool:
+        return self.batch.deadline is not None and time.time() > self.batch.deadline
+
+    def may_go_on(self, cost: float) -> bool:
+        """Return whether the batch may begin another run, if it may use this many requests in total."""
+        is_done = self.result.is_silent or (self.batch.fail_fast and self.has_violation)
+        return self.result.cost < cost and not is_done and not self.is_late()
+
+    def describe_faults(self) -> None:
+        self.result.faults = [fault.reproduction(self.found_by) for alike in self._faults.values() for fault in alike]
+
+    def is_new(self, fault: ObservedFault) -> bool:
+        """Return whether the baseline neither lists nor accepts a fault."""
+        kind = fault.symptom.deviation
+        return not (
+            fault.pattern.find_match(self.batch.knowledge.known) or (kind and is_accepted(kind, self.batch.accepted))
+        )
+
+    def add_run(self, run: FinishedRun) -> None:
+        """Collect a run that was compared with the specification, and count it as one of its part."""
+        self.result.runs += 1
+        self.result.abandoned_runs += bool(run.cluster.abandoned_because)
+        self.result.statistics += statistics_of(run.cluster)
+        self.confirm_and_add(run)
+
+    def confirm_and_add(self, run: FinishedRun) -> None:
+        """Collect a run that may have taken a shortcut: a short recovery, or no comparison with the specification.
+
+        If such a run ends in a violation that may be new, it is repeated without the shortcut. A long recovery is
+        expensive, so the suite first gathers the stalls of all batches.
+        """
+        symptom = violation_symptom(run)
+        if symptom is None or symptom.kind not in VIOLATIONS:
+            self.add(run)
+        elif symptom.kind == "standstill":
+            self.add(run, is_confirmed=False)
+            if self.batch.fail_fast:
+                stalls, self.result.suspected_stalls = self.result.suspected_stalls, []
+                self.confirm_stalls(stalls)
+        elif not isinstance(run.cluster.validator, TraceValidator):
+            repeated = replay(self.adapter, run.schedule)
+            self.add(repeated if violation_symptom(repeated) == symptom else run)
+        else:
+            self.add(run)
+
+    def confirm_stalls(self, stalls: Iterable[SuspectedStall]) -> None:
+        """Repeat suspected stalls with the full patience, until one of them shows a new violation."""
+        for stall in stalls:
+            if self.has_violation or self.result.is_silent or self.is_late():
+                return
+            self.found_by = stall.found_by
+            run = replay(self.adapter, stall.schedule)
+            self.add(run)
+            # A library that is only slow misses the short limit again.
+            if not (run.cluster.violation or replay(self.adapter, stall.schedule, "properties", patience=1).standstill):
+                doubt = f"a cluster stalled in {stall.found_by}, but not in a replay; is the adapter deterministic?"
+                self.result.doubts.setdefault("stall", doubt)
+
+    def add(self, run: FinishedRun, is_confirmed: bool = True) -> None:
+        """Count the steps of a run, and keep its new faults. A stall `is_confirmed` if it had the full patience."""
+        self._add_steps(run)
+        unsafe: set[str] = set()
+        for fault in faults_in(run):
+            symptom = fault.symptom
+            if known := fault.pattern.find_match(self.batch.knowledge.known):
+                self.result.matches[known] += 1
+                self.result.shortened_runs += symptom.kind in ("safety", "panic")
+                self._keep_for_second_look(fault, known)
+                continue
+            if symptom.deviation:
+                self._prepare_escalation(fault, unsafe)
+                if is_accepted(symptom.deviation, self.batch.accepted):
+                    continue
+            self._add_new(fault, is_confirmed or symptom.kind != "standstill")
+
+    def add_with_second_looks(self, run: FinishedRun) -> None:
+        """Collect a replay, and each plainer run that shows a new fault. The replay does not count as a match."""
+        self._add_steps(run)
+        for fault in new_faults_in(run, self.batch.accepted, self.batch.knowledge.known):
+            self._add_new(fault, is_confirmed=True)
+
+    def _add_new(self, fault: ObservedFault, is_confirmed: bool) -> None:
+        symptom, pattern = fault.symptom, fault.pattern
+        self.has_violation |= is_confirmed and symptom.kind in VIOLATIONS
+        self.result.is_silent |= symptom.rule == TIMELY_RESPONSES
+        if symptom.deviation:
+            self.result.new_deviations.add(symptom.rule)
+        if symptom.kind == "safety":
+            self.harmful_guards |= pattern.cause
+        if shrunk := pattern.find_match(self.batch.knowledge.shrunk):
+            self._keep_for_second_look(fault, shrunk)
+        elif not is_confirmed:
+            self.result.suspected_stalls.append(SuspectedStall(pattern, fault.run.schedule, self.found_by))
+        else:
+            kept: list[ObservedFault] = []
+            for candidate in sorted([*self._faults[pattern.signature], fault], key=lambda other: other.length):
+                if not candidate.pattern.find_match(shorter.pattern for shorter in kept):
+                    kept.append(candidate)
+            self._faults[pattern.signature] = kept[: 1 if symptom.deviation else MAX_VARIANTS]
+
+    def _keep_for_second_look(self, fault: ObservedFault, match: FaultPattern) -> None:
+        if len(self.second_looks[match]) < SECOND_LOOKS:
+            self.second_looks[match].append(fault.schedules_without(match.needs))
+
+    def _prepare_escalation(self, fault: ObservedFault, unsafe: set[str]) -> None:
+        """Keep the schedules that may turn a deviation into a violation. `unsafe` gathers the run's unsafe guards."""
+        cluster, rule = fault.run.cluster, fault.symptom.rule
+        self._escalated[fault.symptom] += 1
+        if self._escalated[fault.symptom] <= MAX_RECOVERIES_AFTER_DEVIATION:
+            self.after_deviations += recoveries_after(cluster, fault.length, rule)
+        if self.result.examples[rule].is_unsafe:
+            unsafe.add(rule)
+            for symptom, length in deviation_symptoms(cluster):
+                if symptom == fault.symptom:
+                    self.add_unsafe_start(rule, unsafe, cluster, length)
+
+    def _add_steps(self, run: FinishedRun) -> None:
+        cluster = run.cluster
+        result = self.result
+        result.unsupported |= cluster.unsupported
+        result.inputs.update(count_inputs(cluster))
+        result.examples = cluster.deviations | result.examples
+        result.duties.update(cluster.duties.counts)
+        result.promises |= cluster.promises
+        result.steps += cluster.validator.checked
+        result.queue_steps += cluster.validator.queue_steps
+        result.deviations.update(filter(None, (symptom.deviation for symptom, _ in deviation_symptoms(cluster))))
+        self._note_unpromised(cluster)
+
+    def _note_unpromised(self, cluster: AdapterCluster) -> None:
+        """Keep the first neglect of each duty that is not promised, but that a recovery may need."""
+        for neglect in cluster.duties.neglects:
+            name = neglect.duty.name
+            if not neglect.is_promised and neglect.duty in DUTIES_OF_A_RECOVERY and name not in self.after_notes:
+                self.after_notes[name] = recoveries_after(cluster, neglect.position + 1, name)
+
+    def add_unsafe_start(self, guard: str, unsafe: set[str], cluster: AdapterCluster, length: int) -> None:
+        """Keep a run up to an unsafe deviation, unless it has all ingredients of a known violation of that guard."""
+        if cluster.setup.options.ticks:  # the search fires timers directly, which such a run does not allow
+            return
+        deviating = [cluster.start, *cluster.executed][length]
+        key = (guard, deviating.event.server, deviating.steps[-1].state.configuration)
+        rank = (len(unsafe), length)  # another unsafe deviation would compete for the first violation
+        if key in self.unsafe_starts and self.unsafe_starts[key][0] <= rank:
+            return
+        needs = ingredients_of(cluster.setup, cluster.executed[:length])
+        patterns = (*self.batch.knowledge.known, *self.batch.knowledge.shrunk)
+        caused = (known for known in patterns if known.symptom.kind == "safety" and guard in known.cause)
+        if not any(known.needs <= needs and known.cause <= unsafe for known in caused):
+            self.unsafe_starts[key] = rank, Schedule(cluster.setup, tuple(cluster.events[:length]))
+
+
+def recoveries_after(cluster: AdapterCluster, length: int, rule: str) -> list[Schedule]:
+    """Return the recoveries that test whether a deviation in the first `length` events can stop the cluster.
+
+    Other servers make up for a neglected duty. So its recovery has only a quorum that needs the negligent server, and
+    begins also just before the neglect, so that the duty can fall due again.
+    """
+    events = tuple(cluster.events[:length])
+    schedules = [Schedule(cluster.setup, events, ())]
+    for neglect in cluster.duties.neglects:
+        if (neglect.position + 1, neglect.duty.name) == (length, rule):
+            needed = {neglect.event.server, neglect.peer or neglect.event.server}
+            quorum = next(live_sets(cluster, needed.issubset), frozenset(cluster.servers))
+            down = tuple(server for server in cluster.servers if server not in quorum)
+            schedules += [Schedule(cluster.setup, events[:end], down) for end in (length, length - 1)]
+    return list(dict.fromkeys(schedules))[:3]

@@ -1,0 +1,64 @@
+"""Replay a finding that an earlier run has saved, and decide whether its file is still needed."""
+
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.judging.adapter.findings.reproductions import Reproduction, faults_in
+from raftproof.judging.adapter.findings.saved import SavedSchedule
+from raftproof.judging.adapter.protocol import UnsupportedSetupError
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, impossible_events, problem_of_replay, replay
+from raftproof.judging.adapter.suite.collecting import RunCollector
+
+EARLIER_RUN = "an earlier run"
+
+
+class EarlierFinding(NamedTuple):
+    """The result of replaying a saved finding.
+
+    Attributes:
+        fails: Whether the schedule still breaks its rule, or violates a property.
+        is_complete: Whether all its events were possible. After a change, the library may send other messages.
+        problem: Why the replay can neither confirm the finding nor show that it is fixed, or "".
+        reproduction: The finding, unless it is gone or the baseline accepts it.
+    """
+
+    path: Path
+    saved: SavedSchedule
+    fails: bool = False
+    is_complete: bool = False
+    problem: str = ""
+    reproduction: Reproduction | None = None
+
+    @property
+    def has_passed(self) -> bool:
+        return self.is_complete and not (self.fails or self.problem)
+
+
+def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule) -> EarlierFinding:
+    schedule = saved.schedule
+    try:
+        run = replay(runs.adapter, schedule)
+    except UnsupportedSetupError as error:
+        return EarlierFinding(path, saved, problem=error.reason)
+    runs.add_with_second_looks(run)
+    # The file of a deviation names the action of its guard.
+    deviations = (deviation for of_step in run.cluster.step_deviations.values() for deviation in of_step)
+    rules = {saved.rule, *(deviation.guard for deviation in deviations if deviation.first.rule == saved.rule)}
+    same = [fault for fault in faults_in(run) if fault.symptom.rule in rules]
+    is_neglected = any(neglect.duty.name == saved.rule for neglect in run.cluster.duties.neglects)  # even unpromised
+    if is_cut_short(runs, schedule, run):
+        return EarlierFinding(path, saved, problem="a known finding ends its schedule early")
+    if same or is_neglected or run.cluster.violation:
+        new = (fault.reproduction(EARLIER_RUN) for fault in reversed(same) if runs.is_new(fault))
+        return EarlierFinding(path, saved, fails=True, reproduction=next(new, None))
+    if not saved.is_repeated:
+        return EarlierFinding(path, saved, problem="it occurred only once, so a replay cannot show that it is fixed")
+    is_complete = not impossible_events(schedule, run)
+    return EarlierFinding(path, saved, is_complete=is_complete, problem=problem_of_replay(schedule, run))
+
+
+def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
+    """Return whether a known violation has ended a run before its last event, or before the end of its recovery."""
+    if run.cluster.violation is None or run.standstill or runs.is_new(next(faults_in(run))):
+        return False
+    return schedule.down is not None or any(event.number >= run.cluster.next_number for event in schedule.events)

@@ -1,0 +1,127 @@
+"""The input and the result of a batch. Both are plain values, because they travel between processes."""
+
+from collections import Counter
+from dataclasses import dataclass, field, fields
+from typing import Literal, NamedTuple
+
+from raftproof.judging.adapter.coverage.inputs import InputCounts
+from raftproof.judging.adapter.duties.monitor import DutyCounts
+from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
+from raftproof.judging.adapter.findings.patterns import FaultPattern
+from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.suite.parts import SuitePart, SuspectedStall
+from raftproof.judging.adapter.tapes.corpus import Corpus
+from raftproof.judging.adapter.tapes.suspicions import Suspect
+from raftproof.judging.findings.symptoms import DeviationKind
+from raftproof.judging.judgement import Deviation
+
+PLAYED_STEPS_PER_REQUEST = 40
+"""The budget counts this many steps in a kit as one request, because they take about as long."""
+
+MIN_STEPS_PER_TAPE = 100
+"""Writing a tape takes about as long as this many steps. That dominates if a shallow bug ends most tapes at once."""
+
+SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "unjudged"]
+
+
+class Knowledge(NamedTuple):
+    """The results of earlier rounds."""
+
+    suspects: frozenset[Suspect]
+    """The reduced tapes whose suspicions the oracle has confirmed."""
+    guards: frozenset[str]
+    """The guards that were false."""
+    known: tuple[FaultPattern, ...]
+    """The patterns of the baseline's findings that still occur."""
+    shrunk: tuple[FaultPattern, ...]
+    """The patterns of the new findings that have been shrunk."""
+    is_rejected: bool
+    """Whether one of the new findings is a violation."""
+
+
+class SuiteBatch(NamedTuple):
+    """`requests` is the batch's budget. Only tapes have a `corpus`. `deadline` is a value of `time.time()`."""
+
+    part: SuitePart
+    seed: int
+    requests: int
+    knowledge: Knowledge
+    corpus: Corpus | None = None
+    accepted: tuple[AcceptedDeviation, ...] = ()
+    fail_fast: bool = False
+    deadline: float | None = None
+
+
+@dataclass
+class BatchResult:
+    """The results of a batch, or of several batches of one part.
+
+    Attributes:
+        steps: The judged steps. In replays for a recovery, only the properties are checked.
+        abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
+        played_steps: The steps that the adapter has played by itself, in `played_tapes` and to reduce suspicious ones.
+        hangs: The number of played tapes to which the adapter has not responded.
+        doubts: For each suspicion that is no false alarm but could not be repeated, the words for the report.
+        queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
+        deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
+        promises: The duties that the adapter has promised in any run.
+        new_deviations: The guards and duties of the deviations that the baseline does not accept.
+        matches: For each known finding, the number of runs that have matched it.
+        shortened_runs: The runs that a known safety violation or panic has ended early.
+        faults: The shortest runs for each new symptom and cause.
+        shrunk: The input and the result of a `ShrinkingPart`.
+        corpus: What the batch has added to its corpus.
+        refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
+        left_out: Why the adapter cannot follow the part.
+        error: How the adapter has broken the protocol outside a run, or has not responded.
+    """
+
+    part: SuitePart
+    requests: int = 0
+    steps: int = 0
+    runs: int = 0
+    abandoned_runs: int = 0
+    recoveries: int = 0
+    played_tapes: int = 0
+    played_steps: int = 0
+    hangs: int = 0
+    suspicions: Counter[SuspicionStage] = field(default_factory=Counter)
+    suspects: set[Suspect] = field(default_factory=set)
+    doubts: dict[str, str] = field(default_factory=dict)
+    cluster_sizes: set[int] = field(default_factory=set)
+    statistics: Counter[str] = field(default_factory=Counter)
+    inputs: InputCounts = field(default_factory=Counter)
+    queue_steps: Counter[bool] = field(default_factory=Counter)
+    deviations: Counter[DeviationKind] = field(default_factory=Counter)
+    examples: dict[str, Deviation] = field(default_factory=dict)
+    duties: DutyCounts = field(default_factory=Counter)
+    promises: set[str] = field(default_factory=set)
+    new_deviations: set[str] = field(default_factory=set)
+    matches: Counter[FaultPattern] = field(default_factory=Counter)
+    shortened_runs: int = 0
+    faults: list[Reproduction] = field(default_factory=list)
+    suspected_stalls: list[SuspectedStall] = field(default_factory=list)
+    shrunk: tuple[Reproduction, Reproduction] | None = None
+    corpus: Corpus | None = None
+    unsupported: dict[str, str] = field(default_factory=dict)
+    refused_sizes: dict[tuple[int, int], str] = field(default_factory=dict)
+    left_out: str = ""
+    error: str = ""
+    is_silent: bool = False
+
+    @property
+    def cost(self) -> float:
+        """The part of the suite's budget that was used, in requests."""
+        steps = max(self.played_steps + self.played_tapes, MIN_STEPS_PER_TAPE * self.played_tapes)
+        return self.requests + steps / PLAYED_STEPS_PER_REQUEST
+
+    def add(self, later: "BatchResult") -> None:
+        """Add a later result of the same part. Numbers are added, and of any other values, the first is kept."""
+        for name in (each.name for each in fields(self)):
+            own, other = getattr(self, name), getattr(later, name)
+            if type(own) in (int, Counter):
+                setattr(self, name, own + other)
+            elif isinstance(own, set | dict):
+                setattr(self, name, own | other | own)
+            else:
+                setattr(self, name, own or other)

@@ -1,0 +1,413 @@
+"""The suite: test the adapter, then run batches of all parts within one budget, and add up their results.
+
+The batches run in rounds, and new failures are shrunk after each round. A batch sees the results of earlier rounds, but
+no results from its own round. The overall result is therefore the same with any number of workers, unless the suite
+ends early.
+"""
+
+import time
+from collections import Counter
+from collections.abc import Callable, Generator, Hashable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from functools import cache, partial
+from itertools import count, islice
+from pathlib import Path
+from typing import Literal, get_args
+
+from raftproof.common.randomness import Rng, seed_of_walk
+from raftproof.common.tasks import BEFORE_WORKER_EXITS, Tasks
+from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.coverage.recording import CoverageRecording
+from raftproof.judging.adapter.duties.monitor import DutyCounts
+from raftproof.judging.adapter.findings.baseline import Baseline
+from raftproof.judging.adapter.findings.known import CheckedEntry, check_entries, ends_in_known_violation, patterns_of
+from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.findings.saved import SavedSchedule
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
+from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
+from raftproof.judging.adapter.suite.batches import BatchRunner
+from raftproof.judging.adapter.suite.collecting import RunCollector
+from raftproof.judging.adapter.suite.parts import (
+    ConfirmingPart,
+    FeaturePart,
+    ProbePart,
+    ReplayPart,
+    ShrinkingPart,
+    SuitePart,
+    TapePart,
+    probe_parts,
+    script_parts,
+    tape_parts,
+)
+from raftproof.judging.adapter.suite.replays import EarlierFinding, replay_earlier_finding
+from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
+from raftproof.judging.adapter.suite.triage import FaultTriage
+from raftproof.judging.adapter.suite.trials import doubtful_features
+from raftproof.judging.adapter.tapes.corpus import SavedCorpus, to_saved
+from raftproof.judging.findings.budget import OUT_OF_TIME, SuiteProgress
+from raftproof.judging.findings.merging import Finding, merge_findings
+from raftproof.judging.findings.symptoms import VIOLATIONS
+from raftproof.oracle.errors import NoResponseError
+
+Method = Literal["self-check", "scripts", "random", "ticks"]
+
+METHODS: tuple[Method, ...] = get_args(Method)
+
+REQUESTS = 900_000
+"""The default budget: for runs and recoveries. A step in a kit counts as a part of a request."""
+
+ROUND_REQUESTS = (30_000, 60_000, 120_000)
+"""The requests of the first rounds. A small first round shows shallow bugs soon."""
+
+MAX_ROUNDS = 40
+MAX_ROUND_REQUESTS = 1_000_000
+"""Later rounds are like the last of the first rounds, or larger with a large effort, so that more workers are busy."""
+
+BATCH_REQUESTS = 10_000
+TICKS_EVERY = 4
+"""The size of a batch of tapes. One in this many batches uses ticks, where steps are cheaper but do less."""
+
+MAX_HANGS = 3
+"""A tape that hangs ends only its batch. But each costs several timeouts, so the suite ends after this many."""
+
+SHRINKING_SHARE = 0.25
+MIN_SHRINKING_BUDGET = 15_000
+"""Shrinking has a budget of its own, so that frequent bugs cannot end the search for rare ones."""
+
+MIN_SHRINK_REQUESTS = 3_000
+MAX_SHRINK_REQUESTS = 40_000
+"""The limits for shrinking one schedule."""
+
+FAIL_FAST = "--fail-fast"
+
+SCRIPT_REQUESTS = 600
+"""For the recoveries from the states of a script."""
+
+PROBE_BATCHES_PER_ROUND = 4
+
+
+@dataclass(frozen=True)
+class SuitePlan:
+    """The arguments of `judge_adapter`."""
+
+    setup: ClusterSetup
+    servers: int | None = None
+    effort: float = 1.0
+    methods: tuple[Method, ...] = METHODS
+    baseline: Baseline = field(default_factory=Baseline)
+    fail_fast: bool = False
+    deadline: float | None = None
+    corpus: SavedCorpus = field(default_factory=SavedCorpus)
+    earlier: Mapping[Path, SavedSchedule] = field(default_factory=dict)
+
+
+@cache
+def adapter_of_worker(command: str, timeout: float, recording: CoverageRecording | None) -> AdapterProcess:
+    """Start one adapter in each worker. It ends with the worker, even if it hangs."""
+    adapter = AdapterProcess(command, timeout, recording)
+    BEFORE_WORKER_EXITS.append(adapter.release)
+    return adapter
+
+
+def run_in_worker(command: str, timeout: float, recording: CoverageRecording | None, batch: SuiteBatch) -> BatchResult:
+    return BatchRunner(adapter_of_worker(command, timeout, recording), batch).run()
+
+
+class AdapterSuite:
+    """Runs the suite. Its attributes are valid at any time, so also after KeyboardInterrupt.
+
+    Attributes:
+        questions: The answers of the self-check.
+        results: The results of the finished batches, in the order of the plan. After each round, those of the probes
+            and of each kind of tapes are added up, so that a long run needs no more memory than a short one.
+        restored_features: The number of features in the corpus from which the suite has continued.
+        entries: The known findings of the baseline that have been replayed.
+        earlier: The findings of earlier runs that have been replayed.
+        early_end: Why the suite has ended before its budget was spent.
+    """
+
+    def __init__(
+        self, adapter: Adapter, capabilities: Capabilities, plan: SuitePlan, progress: Callable[[SuiteProgress], None]
+    ) -> None:
+        self.capabilities = capabilities
+        self.plan = plan
+        self.questions: list[QuestionResult] = []
+        self.results: list[BatchResult] = []
+        self.early_end = ""
+        self._adapter = adapter
+        self._progress = progress
+        self._started = time.monotonic()
+        self._announced: set[Hashable] = set()
+        # A run that continues a corpus must not write the same tapes as the run before it.
+        self._positions = count(plan.corpus.runs << 32)
+        self._tape_parts = list(tape_parts(capabilities, plan.setup, plan.servers, plan.methods))
+        suits = {str(part): part.generator(Rng(0)).could_write for part in self._tape_parts}
+        self._corpora = {name: plan.corpus.restore(plan.setup, suits[name]) for name in suits}
+        self._unused_tapes = [
+            tape for tape in plan.corpus.tapes if not any(each(tape.setup(plan.setup)) for each in suits.values())
+        ]
+        self.restored_features = sum(len(corpus.tapes) for corpus in self._corpora.values())
+        self.entries: list[CheckedEntry] = []
+        self.earlier: list[EarlierFinding] = []
+        self.triage = FaultTriage()
+        self._granted_to_tapes = 0.0
+
+    @property
+    def _spent(self) -> float:
+        """The part of the budget that has been used, in requests."""
+        return sum(result.cost for result in self.results if not isinstance(result.part, ShrinkingPart | ReplayPart))
+
+    @property
+    def _left_for_shrinking(self) -> int:
+        budget = max(MIN_SHRINKING_BUDGET, SHRINKING_SHARE * REQUESTS * self.plan.effort)
+        return round(budget - sum(result.cost for result in self.results if isinstance(result.part, ShrinkingPart)))
+
+    @property
+    def corpus(self) -> SavedCorpus:
+        """The corpus for the next run."""
+        return to_saved(self._corpora.values(), self.plan.corpus.runs + 1, self._unused_tapes)
+
+    def findings(self) -> list[Finding[Reproduction]]:
+        """Return the findings so far, without those that the baseline accepts."""
+        shrunk = self.triage.shrunk
+        has_answer = self.early_end == FAIL_FAST and any(found.symptom.kind in VIOLATIONS for found in shrunk)
+        return merge_findings(shrunk if has_answer else self.triage.reproductions)
+
+    def run(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None = None) -> None:
+        """`checkpoint` gets the corpus after each round of tapes."""
+        try:
+            if self.plan.baseline.known or self.plan.earlier:
+                self._replay_findings()
+            if "self-check" in self.plan.methods and not self.early_end:
+                self._check_adapter()
+            self._search(tasks, checkpoint)
+            self._shrink_last_faults(tasks)
+        except NoResponseError as error:
+            self.early_end = str(error)
+        except KeyboardInterrupt:
+            self.early_end = "interrupted"
+        with suppress(KeyboardInterrupt):
+            self._confirm_last_stalls()
+
+    def _confirm_last_stalls(self) -> None:
+        """If the suite has ended early, take a few more seconds to keep the stalls of its last round."""
+        for part in self.triage.stalls_to_confirm():
+            self._progress(SuiteProgress("confirming the last stalls; Ctrl-C skips this"))
+            batch = self._batch(ConfirmingPart(part.stalls[:1]), seed=0, requests=0)._replace(deadline=None)
+            self.results.append(BatchRunner(self._adapter, batch).run())
+            self.triage.take_faults(self.results[-1])
+
+    def _replay_findings(self) -> None:
+        """Find out which known findings still occur, and whether those of earlier runs are fixed."""
+        self._progress(SuiteProgress("replaying known and saved findings"))
+        replayed = list(check_entries(self._adapter, self.plan.baseline.known))
+        self.entries = [checked for checked, _ in replayed]
+        runs = RunCollector(self._adapter, self._batch(ReplayPart(), seed=0, requests=0))
+        self.results.append(runs.result)
+        try:
+            for run in filter(None, (run for _, run in replayed)):
+                runs.add_with_second_looks(run)
+            for path, saved in self.plan.earlier.items():
+                if not runs.is_late():
+                    self.earlier.append(replay_earlier_finding(runs, path, saved))
+        finally:
+            self.triage.shrunk += filter(None, (earlier.reproduction for earlier in self.earlier))
+            runs.result.hangs += runs.result.is_silent  # a saved hang must not end the search for other bugs
+            runs.describe_faults()
+            self._report(runs.result)
+            self.triage.take_faults(runs.result)
+
+    def _check_adapter(self) -> None:
+        self._progress(SuiteProgress("testing the adapter"))
+        has_spares = "change" in self.capabilities.can
+        known = patterns_of(self.entries)
+        is_known = partial(ends_in_known_violation, self._adapter, known) if known else None
+        for answer in run_self_check(self._adapter, self.plan.setup, has_spares, is_known):
+            self.questions.append(answer)
+            if answer.answer == "no":
+                self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
+            if self.plan.deadline is not None and time.time() > self.plan.deadline:
+                self.early_end = OUT_OF_TIME
+                return
+
+    def _search(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None) -> None:
+        for parts in self._rounds():
+            if self.early_end:
+                return
+            self._run_round(tasks, parts)
+            if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
+                checkpoint(self.corpus)
+            if not self.early_end:
+                self._run_round(tasks, [(part, 0) for part in self.triage.stalls_to_confirm()])
+            if not self.early_end:
+                self.triage.suspected_stalls.clear()
+            self._shrink_waiting_faults(tasks, self._left_for_shrinking // 3)  # later rounds find the rare bugs
+
+    # Shrinking
+
+    def _shrink_waiting_faults(self, tasks: Tasks, requests: int) -> bool:
+        """Shrink as many waiting faults as some requests pay for, and return whether there were any."""
+        chosen = [] if self.early_end else self.triage.choose_for_shrinking(requests // MIN_SHRINK_REQUESTS)
+        self._shrink(tasks, chosen, requests)
+        return bool(chosen)
+
+    def _shrink_last_faults(self, tasks: Tasks) -> None:
+        """Spend the rest of the budget on the faults that still wait, and on the main schedules of the findings."""
+        while self._shrink_waiting_faults(tasks, self._left_for_shrinking // 2):
+            pass
+        if self.early_end == FAIL_FAST:
+            self._shrink(tasks, self.triage.choose_for_shrinking(1, only_violations=True), MAX_SHRINK_REQUESTS)
+            return
+        tried: list[Reproduction] = []
+        while not self.early_end and (left := self._left_for_shrinking) > 0:
+            mains = (finding.main for finding in self.findings())
+            long = [found for found in mains if found.is_repeated and not found.is_minimal and found not in tried]
+            if not long:
+                return
+            chosen = long[: max(1, left // MIN_SHRINK_REQUESTS)]
+            tried += chosen
+            self._shrink(tasks, chosen, left)
+
+    def _shrink(self, tasks: Tasks, faults: Sequence[Reproduction], requests: int) -> None:
+        parts = [(ShrinkingPart(found), min(MAX_SHRINK_REQUESTS, requests // len(faults))) for found in faults]
+        self._run_round(tasks, parts)
+
+    # The plan
+
+    def _rounds(self) -> Iterator[list[tuple[SuitePart, int]]]:
+        """Yield the parts of each round, with their budgets."""
+        plan = self.plan
+        scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
+        parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
+        has_probes = "scripts" in plan.methods
+        probes = iter(probe_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_probes else ())
+        for number in count():
+            parts += [(part, SCRIPT_REQUESTS) for part in islice(probes, PROBE_BATCHES_PER_ROUND)]
+            parts += self._sampling(number)
+            if not parts:
+                break
+            yield parts
+            parts = []
+        duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
+        if features := doubtful_features(self.capabilities.can, duty_counts):
+            yield [(FeaturePart(features, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
+
+    def _sampling(self, round_number: int) -> Iterator[tuple[SuitePart, int]]:
+        """Yield the batches of tapes for a round."""
+        budget = REQUESTS * self.plan.effort
+        left = budget - self._spent
+        tape_results = [result for result in self.results if isinstance(result.part, TapePart)]
+        if left < budget / 20 and tape_results:
+            return
+        usual = max(ROUND_REQUESTS[-1], min(MAX_ROUND_REQUESTS, budget / MAX_ROUNDS))
+        # With a faulty library, a batch spends more than it was granted, because it follows up its faults.
+        overspending = max(1, sum(result.cost for result in tape_results) / max(1, self._granted_to_tapes))
+        requests = min(
+            left / overspending, ROUND_REQUESTS[round_number] if round_number < len(ROUND_REQUESTS) else usual
+        )
+        self._granted_to_tapes += requests
+        # A part that could not begin a run would spend nothing, and so never end.
+        failed = {str(result.part) for result in tape_results if not result.runs}
+        parts = [part for part in self._tape_parts if str(part) not in failed]
+        batches = max(TICKS_EVERY if len(parts) > 1 else 2, round(requests / BATCH_REQUESTS))
+        for number in range(batches if parts else 0):
+            yield parts[-1 if number % TICKS_EVERY == 1 else 0], max(1, round(requests / batches))
+
+    # One round
+
+    def _batch(self, part: SuitePart, seed: int, requests: int) -> SuiteBatch:
+        plan = self.plan
+        knowledge = Knowledge(
+            suspects=frozenset(suspect for result in self.results for suspect in result.suspects),
+            guards=frozenset(guard for result in self.results for guard in result.examples),
+            known=tuple(patterns_of(self.entries)),
+            shrunk=self.triage.shrunk_patterns,
+            is_rejected=any(found.symptom.kind in VIOLATIONS for found in self.triage.reproductions),
+        )
+        corpus = self._corpora.get(str(part))
+        return SuiteBatch(part, seed, requests, knowledge, corpus, plan.baseline.accept, plan.fail_fast, plan.deadline)
+
+    def _run_round(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
+        seeds = (seed_of_walk(self.plan.setup.seed, position) for position in self._positions)
+        batches = [self._batch(part, seed, requests) for (part, requests), seed in zip(parts, seeds, strict=False)]
+        earlier = list(self.results)
+        finished: dict[int, BatchResult] = {}
+        try:
+            with closing(self._completed(tasks, batches)) as results:
+                for batch, result in results:
+                    finished[batch.seed] = result
+                    self.results = earlier + [finished[each.seed] for each in batches if each.seed in finished]
+                    self._report(result)
+                    if self.early_end:
+                        return
+        finally:
+            self._add_up(len(earlier))
+
+    def _add_up(self, first: int) -> None:
+        """Merge the results from a position on into the triage, the corpora, and earlier results of their part."""
+        kept = self.results[:first]
+        for result in self.results[first:]:
+            self.triage.take_faults(result)
+            if result.corpus is not None:
+                self._corpora[str(result.part)].merge(result.corpus)
+                result.corpus = None
+            is_repeated = isinstance(result.part, TapePart | ProbePart | ConfirmingPart | ShrinkingPart)
+            earlier = next((each for each in kept if is_repeated and str(each.part) == str(result.part)), None)
+            if earlier is None:
+                kept.append(result)
+            else:
+                earlier.add(result)
+        self.results = kept
+
+    def _completed(
+        self, tasks: Tasks, batches: Sequence[SuiteBatch]
+    ) -> Generator[tuple[SuiteBatch, BatchResult], None, None]:
+        adapter = self._adapter
+        is_parallel = len(batches) > 1 and (tasks.width > 1 or not tasks.shares_memory)
+        if is_parallel and isinstance(adapter, AdapterProcess):
+            run = partial(run_in_worker, adapter.name, adapter.timeout, adapter.recording)
+            unfinished = {batch.seed: batch.part for batch in batches}
+
+            def show_oldest() -> None:
+                self._show_busy(next(iter(unfinished.values())))
+
+            for batch, result in tasks.completed(
+                run, batches, tasks.width, in_new_process=False, while_waiting=show_oldest
+            ):
+                del unfinished[batch.seed]
+                yield batch, result or BatchResult(batch.part, error="its worker process died")
+            return
+        for batch in batches:
+            runner = BatchRunner(adapter, batch, while_busy=partial(self._show_busy, batch.part))
+            try:
+                runner.run()
+            except KeyboardInterrupt:
+                self.early_end = "interrupted"
+            yield batch, runner.result
+
+    def _show_busy(self, part: SuitePart) -> None:
+        """Show a sign of life, because one batch can take minutes with a slow library."""
+        share = min(1, self._spent / (REQUESTS * self.plan.effort))
+        seconds = time.monotonic() - self._started
+        self._progress(SuiteProgress(f"{share:.0%} of the budget after {seconds:.0f} s, now: {part}"))
+
+    def _report(self, result: BatchResult) -> None:
+        """Announce new findings, and decide whether the suite must end."""
+        findings = merge_findings([*self.triage.reproductions, *result.faults]) if result.faults else []
+        for finding in findings:
+            if finding.main.symptom.broad not in self._announced:
+                self._announced.add(finding.main.symptom.broad)
+                prefix = "finding: " if finding.kind in VIOLATIONS else ""
+                self._progress(SuiteProgress(prefix + finding.main.title, is_news=True))
+        share = min(1, self._spent / (REQUESTS * self.plan.effort))
+        steps = sum(each.requests + each.played_steps for each in self.results)
+        stage = "shrinking the last findings" if share == 1 and result.shrunk else f"{share:.0%} of the budget"
+        self._progress(SuiteProgress(f"{stage}: {steps:,} steps"))
+        if result.is_silent and (not result.hangs or sum(each.hangs for each in self.results) >= MAX_HANGS):
+            self.early_end = self.early_end or result.error or "the adapter did not respond in time"
+        elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
+            self.early_end = self.early_end or FAIL_FAST
+        elif self.plan.deadline is not None and time.time() > self.plan.deadline:
+            self.early_end = self.early_end or OUT_OF_TIME

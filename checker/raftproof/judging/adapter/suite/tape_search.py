@@ -1,0 +1,291 @@
+"""A batch of random tapes. Python plays them under the oracle, unless the adapter can play them by itself.
+
+In that case the oracle judges two kinds of tapes: the suspicious ones, and those with kinds of steps that it has not
+seen yet, because only the oracle notices a false guard or a neglected duty.
+"""
+
+import math
+from collections import defaultdict
+from collections.abc import Iterable
+from contextlib import suppress
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.findings.reproductions import ObservedFault, faults_in
+from raftproof.judging.adapter.protocol import UnsupportedSetupError
+from raftproof.judging.adapter.recovery import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
+from raftproof.judging.adapter.suite.collecting import RunCollector
+from raftproof.judging.adapter.suite.escalation import SEARCH_SHARE
+from raftproof.judging.adapter.suite.parts import TapePart
+from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
+from raftproof.judging.adapter.tapes.corpus import Corpus
+from raftproof.judging.adapter.tapes.features import DEVIATIONS, RELATIONS, Sighting, play_with_features
+from raftproof.judging.adapter.tapes.kits import HANG, KitPlayer, PlayedTape, PlayFailure
+from raftproof.judging.adapter.tapes.operations import Tape
+from raftproof.judging.adapter.tapes.suspicions import Suspect, TapeReducer, suspect_of
+
+TAPES_PER_REQUEST = 50
+USUAL_TAPE_STEPS = 200
+
+MIN_FEATURES = 600
+"""A smaller corpus is not continued, or a short run would try only the few setups of its first tapes."""
+
+JUDGED_SHARE = 0.2
+"""The share of the budget for tapes that are judged although the kit has noticed nothing in them."""
+
+JUDGING_CANDIDATES = 6
+
+SUSPICION_SHARE = 0.4
+FAMILIAR_SHARE = 0.2
+"""The shares of the budget for all suspicious tapes, and for those with one suspicion that resemble a confirmed tape.
+Until the library is rejected, the oracle judges every tape that resembles none."""
+
+RARE_HITS = 10
+"""A state that tapes have reached this often gets a recovery of its own half of the time."""
+
+EXAGGERATIONS = 40
+EXAGGERATION_SHARE = 0.2
+"""A slow recovery is often just short of a stall. So the first one in a batch gets this many variants, within this
+share of the budget."""
+
+
+class TapeSearch:
+    """Writes, plays and judges the tapes of one batch."""
+
+    def __init__(self, runs: RunCollector, part: TapePart) -> None:
+        self._runs = runs
+        self._result = runs.result
+        self._generator = part.generator(runs.rng)
+        self._earlier_corpus = runs.batch.corpus or Corpus()
+        self._corpus = self._earlier_corpus.copy()
+        can = part.capabilities.can
+        # A kit cannot replace a timeout by ticks.
+        can_play = "play" in can and (part.setup.options.ticks or "own_timers" not in can)
+        self._kit = KitPlayer(runs.adapter, self._count_played) if can_play else None
+        self._suspects = set(runs.batch.knowledge.suspects)
+        self._waiting: list[tuple[Tape, PlayedTape]] = []
+        """The suspicious tapes that have not been followed up yet."""
+        self._raised = {suspect.suspicion for suspect in self._suspects}
+        self._slow_tape: Tape | None = None
+        self._judging_cost = 0.0
+        self._suspicion_costs: dict[str, float] = defaultdict(float)
+
+    def run(self) -> None:
+        try:
+            while self._generator.sizes and self._runs.may_go_on(self._budget()):
+                if self._kit is None:
+                    self._play_under_oracle()
+                else:
+                    self._play_in_kit(self._kit)
+        finally:
+            self._result.corpus = self._corpus.news_since(self._earlier_corpus)
+
+    def _budget(self) -> float:
+        """Return the requests for tapes. The search after unsafe deviations gets its share of the same batch."""
+        return self._runs.batch.requests * (1 - SEARCH_SHARE if self._runs.unsafe_starts else 1)
+
+    def _write(self) -> tuple[Tape, int]:
+        is_young = len(self._corpus.tapes) < MIN_FEATURES
+        return self._generator.write(None if is_young else self._corpus.draw(self._runs.rng))
+
+    def _count_played(self, steps: int) -> None:
+        self._result.played_steps += steps
+
+    def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[Sighting]]:
+        """Play a tape under the oracle. Return the run if it has a violation, and its features if it has none."""
+        runs = self._runs
+        size = len(tape.setup.members), len(tape.setup.spares)
+        try:
+            cluster = AdapterCluster(runs.adapter, tape.setup)
+        except UnsupportedSetupError as error:
+            self._generator.sizes.pop(size, None)
+            self._result.refused_sizes[size] = error.reason
+            return None, []
+        sightings: dict[int, Sighting] = {}
+        standstill = None
+        with suppress(*END_OF_RUN):
+            down = play_with_features(cluster, tape, sightings)
+            if down is not None and cluster.violation is None:
+                self._result.recoveries += 1
+                standstill = recover(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
+        self._result.cluster_sizes.add(len(tape.setup.members))
+        run = FinishedRun(cluster, standstill)
+        runs.add_run(run)
+        # The continuations of a tape that shows a bug would mostly show the same bug.
+        return (run, []) if cluster.violation else (None, list(sightings.values()))
+
+    def _play_under_oracle(self) -> None:
+        """Play one tape. Few tapes end in a rare state, so also test the recovery from its rarest state."""
+        corpus = self._corpus
+        tape, since = self._write()
+        _, sightings = self._judge(tape)
+        corpus.add(tape, sightings, since)
+        relations = [sighting for sighting in sightings if sighting.family == RELATIONS and sighting.position >= since]
+        if relations and self._runs.may_go_on(math.inf):
+            feature, position, events = min(relations, key=lambda sighting: corpus.hits[sighting.feature])
+            if self._runs.rng.chance(RARE_HITS / (RARE_HITS + corpus.hits[feature])):
+                self._judge(self._generator.with_recovery(tape.prefix(position, events)))
+
+    def _play_in_kit(self, kit: KitPlayer) -> None:
+        result, budget = self._result, self._runs.batch.requests
+        affordable = (budget - result.cost) * PLAYED_STEPS_PER_REQUEST / USUAL_TAPE_STEPS
+        written = [self._write() for _ in range(max(1, min(TAPES_PER_REQUEST, int(affordable))))]
+        for (tape, since), played in zip(written, self._play(kit, [tape for tape, _ in written]), strict=False):
+            if not played.suspicion:
+                self._corpus.add(tape, played.features, since)
+        had_slow_tape = self._slow_tape is not None
+        self._follow_up_all(kit)
+        if self._slow_tape and not had_slow_tape:
+            self._exaggerate(kit, self._slow_tape)
+            self._follow_up_all(kit)
+        while self._judging_cost <= JUDGED_SHARE * min(result.cost, budget) and self._may_judge():
+            cost = result.cost
+            tape = self._choose_for_oracle(kit) or self._write()[0]
+            _, sightings = self._judge(tape)
+            self._corpus.add(tape, (sighting for sighting in sightings if sighting.family == DEVIATIONS))
+            self._judging_cost += result.cost - cost
+            self._follow_up_all(kit)
+
+    def _play(self, kit: KitPlayer, tapes: list[Tape]) -> list[PlayedTape]:
+        results = kit.play(tapes)
+        self._result.played_tapes += len(results)
+        self._note_suspicious(zip(tapes, results, strict=False))
+        return results
+
+    def _may_judge(self) -> bool:
+        return bool(self._generator.sizes) and self._runs.may_go_on(math.inf)
+
+    def _choose_for_oracle(self, kit: KitPlayer) -> Tape | None:
+        """Of a few tapes that continue an unjudged kind of step, return the one with the most such kinds per step."""
+        corpus, rng = self._corpus, self._runs.rng
+        if not (unjudged := corpus.unjudged_inputs()):
+            return None
+        features = [rng.one_of(unjudged) for _ in range(JUDGING_CANDIDATES)]
+        tapes = [self._generator.with_recovery(corpus.tapes[feature]) for feature in features]
+        remaining = set(unjudged)
+        gains = [
+            ({feature, *remaining.intersection(sighting.feature for sighting in played.features)}, played.steps, tape)
+            for feature, tape, played in zip(features, tapes, self._play(kit, tapes), strict=False)
+        ]
+        reached, _, best = max(gains, key=lambda gain: len(gain[0]) / (1 + gain[1]))
+        corpus.judged |= reached
+        return best
+
+    # Suspicions
+
+    def _note_suspicious(self, results: Iterable[tuple[Tape, PlayedTape]]) -> None:
+        self._waiting += [(tape, played) for tape, played in results if played.suspicion and not played.has_no_response]
+
+    def _follow_up_all(self, kit: KitPlayer) -> None:
+        """Follow up the short tapes first. A hang ends the batch, so the kit's failures come last."""
+        while self._waiting or kit.failures:
+            self._result.suspicions["raised"] += 1
+            cost = self._result.cost
+            if self._waiting:
+                self._waiting.sort(key=lambda each: each[0].length)
+                tape, played = self._waiting.pop(0)
+                suspicion = played.suspicion
+                self._raised.add(suspicion)
+                if self._is_worth_judging(tape, suspicion):
+                    self._follow_up(kit, tape, played)
+            else:
+                suspicion = kit.failures[0].suspicion
+                self._trace_failure(kit.failures.pop(0))
+            self._suspicion_costs[suspicion] += self._result.cost - cost
+
+    def _is_worth_judging(self, tape: Tape, suspicion: str) -> bool:
+        runs, costs = self._runs, self._suspicion_costs
+        is_spent = sum(costs.values()) > SUSPICION_SHARE * runs.batch.requests
+        if suspect_of(tape, suspicion).is_explained_by(self._suspects):
+            is_worth = not is_spent and costs[suspicion] <= FAMILIAR_SHARE * runs.batch.requests
+        else:
+            is_worth = not (is_spent and (runs.has_violation or runs.batch.knowledge.is_rejected))
+        self._result.suspicions["unjudged"] += not is_worth
+        return is_worth and runs.may_go_on(math.inf)
+
+    def _follow_up(self, kit: KitPlayer, tape: Tape, played: PlayedTape) -> None:
+        """Have the oracle judge a suspicious tape as it is, because reducing it might lead to another bug."""
+        [repeated] = kit.play([tape], FULL_PATIENCE, with_events=True)
+        if played.down is None and repeated.suspicion != played.suspicion:
+            self._doubt(played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}')
+        elif not repeated.suspicion:
+            self._result.suspicions["only slow"] += 1
+            self._slow_tape = self._slow_tape or tape
+        if repeated.suspicion and not repeated.has_no_response:  # otherwise, `kit.failures` has it
+            fault = self._confirm(tape, repeated)
+            self._result.suspicions["confirmed" if fault else "dismissed"] += 1
+            if fault:
+                self._reduce(kit, tape, played.suspicion, fault)
+
+    def _exaggerate(self, kit: KitPlayer, tape: Tape) -> None:
+        budget = self._result.cost + EXAGGERATION_SHARE * self._runs.batch.requests
+        for _ in range(EXAGGERATIONS):
+            if self._runs.may_go_on(budget):
+                self._play(kit, [self._generator.exaggerate(tape)])
+
+    def _reduce(self, kit: KitPlayer, tape: Tape, suspicion: str, fault: ObservedFault) -> None:
+        """Find out which ingredients a confirmed tape needs. For a new fault, the kit also shrinks the tape."""
+        knowledge = self._runs.batch.knowledge
+        reducer = TapeReducer(kit, tape, suspicion)
+        reduced = reducer.reduce_ingredients()
+        is_new = not fault.pattern.find_match([*knowledge.known, *knowledge.shrunk])
+        if is_new:
+            reduced = reducer.reduce_fully()
+        self._note_suspicious(each for other, each in reducer.by_products.items() if other not in self._raised)
+        if is_new or not suspect_of(reduced, suspicion).is_explained_by(self._suspects):
+            # The reduction may have turned a stall into a recovery that is only slow.
+            [played] = kit.play([reduced], FULL_PATIENCE, with_events=True)
+            is_confirmed = played.suspicion and not played.has_no_response and self._confirm(reduced, played)
+            self._note_suspect(suspect_of(reduced if is_confirmed else tape, suspicion))
+
+    def _confirm(self, tape: Tape, played: PlayedTape) -> ObservedFault | None:
+        """Replay the events of a suspicious tape under the oracle, and return the violation that ends the run."""
+        schedule = played.schedule(tape)
+        run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
+        self._result.recoveries += played.down is not None
+        self._runs.add_run(run)
+        fault = next(faults_in(run)) if run.cluster.violation else None
+        if played.is_panic:  # a monitor may be wrong, but a panic has happened
+            is_explained = self._explains_failure(fault)
+        else:
+            is_explained = fault is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
+        if not is_explained:
+            self._doubt(played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests')
+        return fault
+
+    def _explains_failure(self, fault: ObservedFault | None, is_hang: bool = False) -> bool:
+        """Return whether a replay accounts for a panic, crash or hang. A known violation may only hide it."""
+        if fault is None or fault.symptom.kind == "standstill":
+            return False
+        return (fault.symptom.kind == "panic" and not is_hang) or self._runs.is_new(fault)
+
+    def _trace_failure(self, failure: PlayFailure) -> None:
+        """Judge a tape that has ended or blocked the adapter. The kit cannot report its events, so Python plays it."""
+        suspicion, error, tape = failure
+        if tape is None:
+            self._doubt(suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}")
+        elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
+            run, _ = self._judge(tape)
+            fault = next(faults_in(run)) if run else None
+            has_failed = self._explains_failure(fault, is_hang=suspicion == HANG)
+            self._result.suspicions["confirmed" if has_failed else "dismissed"] += 1
+            if has_failed:
+                self._note_suspect(suspect_of(tape, suspicion))
+            else:
+                text = f"{suspicion} when it plays {described(tape)}, but not with single requests: {error}"
+                self._doubt(suspicion, text)
+        if suspicion == HANG:
+            self._result.hangs += 1
+            self._result.is_silent = True
+
+    def _note_suspect(self, suspect: Suspect) -> None:
+        self._result.suspects.add(suspect)
+        self._suspects.add(suspect)
+
+    def _doubt(self, suspicion: str, text: str) -> None:
+        """Keep the run from being accepted, because something went wrong that no schedule shows."""
+        self._result.doubts.setdefault(suspicion, text)
+
+
+def described(tape: Tape) -> str:
+    return f"the tape {tape.code.hex()} ({tape.setup}, seed {tape.setup.seed})"

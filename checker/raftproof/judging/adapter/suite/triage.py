@@ -1,0 +1,102 @@
+"""Keep the new faults of the whole suite, and choose those that are worth the time to confirm and to shrink."""
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable
+from typing import get_args
+
+from raftproof.judging.adapter.findings.patterns import FaultPattern, Signature
+from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.suite.parts import ConfirmingPart, SuspectedStall
+from raftproof.judging.adapter.suite.results import BatchResult
+from raftproof.judging.findings.symptoms import VIOLATIONS, FaultClass
+
+MAX_VARIANTS = 4
+"""Of the runs with one symptom and cause, at most this many are shrunk, and at most this many wait for that."""
+
+
+def group_of(found: Reproduction) -> Hashable:
+    """Return what a report lists as one finding. It lists a deviation once, whatever the kinds of its steps."""
+    return found.symptom.broad if found.symptom.kind == "deviation" else found.pattern.signature
+
+
+class FaultTriage:
+    """The faults that no baseline accepts.
+
+    Attributes:
+        shrunk: The runs that have been shrunk, as far as their budgets allowed.
+        waiting: The shortest of the other runs. None of them matches a shrunk one.
+        suspected_stalls: The stalls of the current round, which have had only a short recovery.
+    """
+
+    def __init__(self) -> None:
+        self.shrunk: list[Reproduction] = []
+        self.waiting: list[Reproduction] = []
+        self.suspected_stalls: list[SuspectedStall] = []
+        self._chosen: Counter[Hashable] = Counter()
+        """The number of runs that were chosen for shrinking, for each group and for each rule."""
+
+    @property
+    def reproductions(self) -> list[Reproduction]:
+        """The shrunk runs, and the shortest run for each finding that has none.
+
+        A safety violation that lacks an ingredient of the shrunk ones may be another bug, so it is always included.
+        """
+        shortest = {group_of(found): found for found in reversed(self.waiting)}
+        for found in self.shrunk:
+            shortest.pop(group_of(found), None)
+        unshrunk = (
+            found for found in self.waiting if found.symptom.kind == "safety" or found is shortest.get(group_of(found))
+        )
+        return [*self.shrunk, *unshrunk]
+
+    @property
+    def shrunk_patterns(self) -> tuple[FaultPattern, ...]:
+        return tuple(found.pattern for found in self.shrunk if found.is_repeated)
+
+    def take_faults(self, result: BatchResult) -> None:
+        """Move the faults out of the result of a batch."""
+        if result.shrunk:
+            original, shrunk = result.shrunk
+            self.shrunk = [*(found for found in self.shrunk if found != original), shrunk]
+            self.waiting = [found for found in self.waiting if found != original]
+        patterns = list(self.shrunk_patterns)
+        candidates = sorted([*self.waiting, *result.faults], key=lambda found: found.length)
+        self.waiting = []
+        for found in candidates:
+            alike = sum(other.pattern.signature == found.pattern.signature for other in self.waiting)
+            if alike < MAX_VARIANTS and not found.pattern.find_match(patterns):
+                self.waiting.append(found)
+                patterns.append(found.pattern)
+        self.suspected_stalls += result.suspected_stalls
+        result.faults, result.suspected_stalls, result.shrunk = [], [], None
+
+    def stalls_to_confirm(self) -> list[ConfirmingPart]:
+        """Group the suspected stalls. One that is already a finding is confirmed only to shrink a further variant."""
+        has_enough = {found.pattern.signature for found in self.waiting}
+        has_enough |= {found.pattern.signature for found in self.shrunk if not self._wants_variant(found)}
+        groups: dict[Signature, list[SuspectedStall]] = defaultdict(list)
+        for stall in sorted(self.suspected_stalls, key=lambda stall: len(stall.schedule.events)):
+            if stall.pattern.signature not in has_enough:
+                groups[stall.pattern.signature].append(stall)
+        return [ConfirmingPart(tuple(stalls)) for stalls in groups.values()]
+
+    def choose_for_shrinking(self, most: int, only_violations: bool = False) -> list[Reproduction]:
+        """Choose at most one run of each finding: the most severe first, and new symptoms before new causes."""
+
+        def rank(found: Reproduction) -> tuple[int, int, bool, int]:
+            severity = get_args(FaultClass).index(found.symptom.kind)
+            is_seen = self._chosen[found.symptom.rule, found.symptom.detail] > 0
+            return self._chosen[group_of(found)], severity, is_seen, found.length
+
+        candidates = [found for found in self.waiting if found.symptom.kind in VIOLATIONS or not only_violations]
+        candidates = list(filter(self._wants_variant, candidates))
+        chosen: list[Reproduction] = []
+        while candidates and len(chosen) < most:
+            best = min(candidates, key=rank)
+            chosen.append(best)
+            self._chosen.update([group_of(best), (best.symptom.rule, best.symptom.detail)])
+            candidates = [found for found in candidates if group_of(found) != group_of(best)]
+        return chosen
+
+    def _wants_variant(self, found: Reproduction) -> bool:
+        return self._chosen[group_of(found)] < MAX_VARIANTS

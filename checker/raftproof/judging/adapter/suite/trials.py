@@ -1,0 +1,124 @@
+"""A feature that an adapter declares must have an effect, even if none of its duties is promised.
+
+If the runs so far have neglected one of a feature's duties, the feature gets a trial in a cluster without faults. If it
+has no effect even there, the duty counts as promised in that trial. Reads need no trial: every recovery demands one.
+"""
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from itertools import takewhile
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.duties import elections, requests, timers, transfers
+from raftproof.judging.adapter.duties.definition import Duty
+from raftproof.judging.adapter.duties.monitor import DutyCounts
+from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.recovery import recover
+from raftproof.judging.adapter.recovery.fairness import fair_schedule
+from raftproof.judging.adapter.replay import END_OF_RUN, Schedule
+from raftproof.judging.adapter.schedules.macro_steps import commits_write, complete, deliver_until_quiet
+
+TRIAL_ROUNDS = 9
+"""A feature gets this many heartbeat intervals to take effect, which is just short of the assumed election timeout."""
+
+
+def pass_time(cluster: AdapterCluster) -> None:
+    schedule = fair_schedule(cluster, down=())
+    for _ in range(TRIAL_ROUNDS):
+        if schedule.is_recovery_owed():
+            schedule.run_round()
+
+
+def keeps_term_without_pre_votes(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    """A follower whose log is behind gets no pre-vote."""
+    term = cluster.states[follower].term
+    is_behind = commits_write(cluster, leader, [server for server in cluster.servers if server != follower])
+    cluster.messages.set_all_aside()
+    cluster.execute_at("timeout", follower)
+    if is_behind:
+        complete(deliver_until_quiet(cluster, cluster.servers))
+    return cluster.states[follower].term == term
+
+
+def accepts_a_learner(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    for member in (cluster.servers[-1], follower):
+        cluster.execute_at("change", leader, member=member, to="learner")
+        pass_time(cluster)
+    return any(members.learners for members in cluster.configurations(cluster.logs[leader]))
+
+
+def accepts_a_change(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    spare, last = cluster.servers[-1], cluster.states[leader].last
+    for member, to in ((spare, "learner"), (spare, "voter"), (follower, "removed")):
+        cluster.execute_at("change", leader, member=member, to=to)
+        pass_time(cluster)
+    return any(entry.configuration for entry in cluster.logs[leader][last:])
+
+
+def hands_over(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    """Some server must campaign before the judge fires an election timer."""
+    first = len(cluster.executed)
+    cluster.execute_at("transfer", leader, member=follower)
+    pass_time(cluster)
+    unaided = takewhile(lambda executed: executed.event.do != "timeout", cluster.executed[first:])
+    steps = [step for executed in unaided for step in executed.steps if step.server != leader]
+    return any(step.state.role in ("candidate", "leader") for step in steps)
+
+
+def steps_down(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    for _ in range(timers.QUORUM_CHECK_TIMEOUTS):
+        cluster.execute_at("check_quorum", leader)
+    return leader not in cluster.running_leaders()
+
+
+def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -> bool:
+    cluster.execute_at("timeout", follower)
+    for _ in ("pre-vote requests", "pre-votes", "vote requests", "votes"):
+        for message in list(cluster.messages.waiting):
+            cluster.execute(replace(cluster.messages.delivery(message, cluster.next_number), hears_leader=True))
+    return cluster.running_leaders() == [leader]
+
+
+class DeclaredFeature(NamedTuple):
+    """A capability, the duties that describe it, and a trial that returns whether it has an effect."""
+
+    capability: str
+    duties: tuple[Duty, ...]
+    has_effect: Callable[[AdapterCluster, str, str], bool]
+
+
+FEATURES = (
+    DeclaredFeature(
+        "pre_vote", (elections.ask_before_a_new_term, elections.wait_for_pre_votes), keeps_term_without_pre_votes
+    ),
+    DeclaredFeature("change", (requests.accept_a_change,), accepts_a_change),
+    DeclaredFeature("learners", (requests.accept_a_change,), accepts_a_learner),
+    DeclaredFeature("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
+    DeclaredFeature("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
+    DeclaredFeature("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
+)
+
+
+def doubtful_features(can: Collection[str], counts: DutyCounts) -> tuple[DeclaredFeature, ...]:
+    """Return the declared features with a duty that was neglected while it was not promised."""
+    declared = (feature for feature in FEATURES if feature.capability in can)
+    return tuple(feature for feature in declared if any(counts[duty.name, False, False] for duty in feature.duties))
+
+
+def failed_trials(
+    adapter: Adapter, setup: ClusterSetup, can: Collection[str], features: Collection[DeclaredFeature]
+) -> Iterator[Schedule]:
+    """Yield the schedule of each trial in which a feature has no effect. Its setup promises the feature's duties."""
+    options = ClusterOptions(pre_vote="pre_vote" in can)
+    for feature in features:
+        promises = tuple(duty.name for duty in feature.duties)
+        sized = setup.resized(3, spares=int(requests.accept_a_change in feature.duties))
+        with suppress(*END_OF_RUN):
+            cluster = AdapterCluster(adapter, sized._replace(options=options, promises=promises), "nothing")
+            recover(cluster, patience=2, tests_leader=False)
+            for leader in cluster.running_leaders()[:1]:
+                if not feature.has_effect(cluster, leader, min(set(sized.members) - {leader})):
+                    yield Schedule(cluster.setup, tuple(cluster.events))

@@ -1,0 +1,167 @@
+"""The corpus: for each feature, a short tape that reaches it. New tapes continue from the rarest features."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftproof.common.errors import UsageError
+from raftproof.common.files import write_file
+from raftproof.common.randomness import Rng
+from raftproof.common.saved_files import FileKind, read_saved
+from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.tapes.features import FAMILIES, INPUTS, Count, Sighting
+from raftproof.judging.adapter.tapes.operations import OPERATION_BYTES, Tape
+
+CORPUS_NAME = "corpus.json"
+
+MAX_FEATURES = 100_000
+MAX_KEPT_OPERATIONS = 120
+"""These two limits bound the memory of a long run. Longer tapes would also spend most of their steps on the prefix."""
+
+MAX_SAVED_FEATURES = 25_000
+"""Only the rarest are saved. The next run soon reaches the common ones again."""
+
+REPLACEMENT_HITS = 4
+REPLACEMENT_SLACK = 12
+"""At every fourth hit, a tape that is a few operations longer replaces a feature's tape. A feature hides details, so
+always continuing the same tape would never try the others."""
+
+TOURNAMENT = 12
+"""The rarest of this many random features is continued."""
+
+BASE_COST = 30
+"""The cost of a continuation and its recovery, in operations of a prefix."""
+
+
+@dataclass
+class Corpus:
+    """The features that tapes have reached.
+
+    Attributes:
+        hits: For each feature, the number of tapes that have reached it or were meant to continue from it.
+        tapes: For each feature, a short tape that ends there.
+        judged: Of the features that a kit has reported, those that a tape has also reached under the oracle.
+    """
+
+    hits: Counter[int] = field(default_factory=Counter)
+    tapes: dict[int, Tape] = field(default_factory=dict)
+    judged: set[int] = field(default_factory=set)
+    _families: list[list[int]] = field(default_factory=list, compare=False)
+
+    def copy(self) -> "Corpus":
+        return Corpus(self.hits.copy(), self.tapes.copy(), self.judged.copy())
+
+    def add(self, tape: Tape, sightings: Iterable[Sighting], since: int = 0) -> None:
+        """Record the features of a tape. Those before the position `since` count as no hit."""
+        for feature, position, events in sightings:
+            kept = self.tapes.get(feature)
+            slack = REPLACEMENT_SLACK if self.hits[feature] % REPLACEMENT_HITS == 0 and position >= since else 0
+            if kept is None or position + 1 < kept.length + slack:
+                self._keep(feature, tape.prefix(position, events))
+            if position >= since and feature in self.tapes:
+                self.hits[feature] += 1
+
+    def _keep(self, feature: int, tape: Tape) -> None:
+        is_new = feature not in self.tapes
+        if tape.length <= MAX_KEPT_OPERATIONS and not (is_new and len(self.tapes) >= MAX_FEATURES):
+            self.tapes[feature] = tape
+            if is_new and self._families:
+                self._families[feature % FAMILIES].append(feature)
+
+    def draw(self, rng: Rng) -> Tape | None:
+        """Return a tape that ends in a rare feature. Each family is as likely, although their sizes differ widely."""
+        if not self._families:
+            self._families = [[each for each in self.tapes if each % FAMILIES == family] for family in range(FAMILIES)]
+        if not (families := list(filter(None, self._families))):
+            return None
+        family = rng.one_of(families)
+        candidates = [rng.one_of(family) for _ in range(TOURNAMENT)]
+        rarest = min(candidates, key=lambda each: (1 + self.hits[each]) * (BASE_COST + self.tapes[each].length))
+        self.hits[rarest] += 1
+        return self.tapes[rarest]
+
+    def unjudged_inputs(self) -> list[int]:
+        """Return the kinds of steps that only a kit has seen. A false guard depends on little more than these."""
+        return [feature for feature in self.tapes if feature % FAMILIES == INPUTS and feature not in self.judged]
+
+    def news_since(self, earlier: "Corpus") -> "Corpus":
+        """Return what this copy of a corpus has gained."""
+        tapes = {feature: tape for feature, tape in self.tapes.items() if earlier.tapes.get(feature) is not tape}
+        return Corpus(self.hits - earlier.hits, tapes, self.judged - earlier.judged)
+
+    def merge(self, news: "Corpus") -> None:
+        for feature, tape in news.tapes.items():
+            self._keep(feature, tape)
+        self.judged |= news.judged & self.tapes.keys()
+        self.hits.update({feature: hits for feature, hits in news.hits.items() if feature in self.tapes})
+
+
+# The file that --save writes
+
+
+class SavedTape(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A tape of the corpus, and the hits of each feature at which it ends."""
+
+    members: Annotated[int, msgspec.Meta(ge=1, le=MAX_SERVERS)]
+    spares: Annotated[int, msgspec.Meta(ge=0, le=MAX_SERVERS)]
+    seed: Count
+    options: ClusterOptions
+    code: Annotated[bytes, msgspec.Meta(min_length=OPERATION_BYTES)]
+    hits: dict[Count, Annotated[int, msgspec.Meta(ge=0)]]
+
+    def __post_init__(self) -> None:
+        if len(self.code) % OPERATION_BYTES:
+            raise ValueError(f"expected a code of {OPERATION_BYTES} bytes for each operation")
+
+    def setup(self, base: ClusterSetup) -> ClusterSetup:
+        """Return the tape's setup with the network of `base`."""
+        return base.resized(self.members, self.spares)._replace(seed=self.seed, options=self.options)
+
+
+class SavedCorpus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The corpora of a suite. `runs` counts the runs of the suite that have added to them."""
+
+    format: str = FileKind.CORPUS.format
+    runs: Annotated[int, msgspec.Meta(ge=0)] = 0
+    tapes: tuple[SavedTape, ...] = ()
+
+    def restore(self, base: ClusterSetup, suits: Callable[[ClusterSetup], bool]) -> Corpus:
+        """Return a corpus of the tapes whose setups suit this run. `base` has the run's network."""
+        corpus = Corpus()
+        for saved in self.tapes:
+            if suits(setup := saved.setup(base)):
+                corpus.merge(Corpus(Counter(saved.hits), dict.fromkeys(saved.hits, Tape(setup, saved.code))))
+        return corpus
+
+
+def to_saved(corpora: Iterable[Corpus], runs: int, unused: Iterable[SavedTape] = ()) -> SavedCorpus:
+    """`unused` has the saved tapes that did not suit this run. They stay, because they may suit the next one."""
+    hits: dict[Tape, dict[int, int]] = {}
+    for corpus in corpora:
+        for feature in sorted(corpus.tapes, key=corpus.hits.__getitem__)[:MAX_SAVED_FEATURES]:
+            hits.setdefault(corpus.tapes[feature], {})[feature] = corpus.hits[feature]
+    tapes = (
+        SavedTape(len(setup.members), len(setup.spares), setup.seed, setup.options, code, its_hits)
+        for (setup, code), its_hits in hits.items()
+    )
+    return SavedCorpus(runs=runs, tapes=(*tapes, *unused))
+
+
+def read_corpus(path: Path) -> SavedCorpus:
+    """Return an empty corpus if the file does not exist. Raises UsageError if it is unreadable, or FormatError."""
+    return read_saved(path, FileKind.CORPUS, SavedCorpus) if path.exists() else SavedCorpus()
+
+
+def write_corpus(saved: SavedCorpus, path: Path) -> None:
+    """Replace the file at once, so that a job that is killed keeps the work of earlier nights. Raises UsageError."""
+    unfinished = path.with_name(f"{path.name}.new")
+    write_file(unfinished, msgspec.json.encode(saved).decode() + "\n")
+    try:
+        unfinished.replace(path)
+    except OSError as error:
+        raise UsageError(f"cannot write {path}: {error.strerror}") from error

@@ -1,0 +1,190 @@
+"""*Features* are numbers that stand for abstract states and steps. The corpus keeps the tapes that reach rare ones.
+
+Most bugs are a missing case in one server, or involve two servers that wait for each other. So there are five
+*families* of features, which the remainder of a feature's number tells apart:
+
+0. an input, the state in which it found its server, and the effects that it had;
+1. an input, and what its server did not know yet, such as a newer term or a newer configuration;
+2. how the states of two servers relate;
+3. all members together: what they believe about the membership, and how much their logs differ;
+4. a false guard or a neglected duty, and the states around it, because a deviation is often just short of a violation.
+
+The kits for Go and Rust use the first four families. They play thirty times as many tapes, so they can afford to
+combine in one feature what is split into several here.
+"""
+
+from collections.abc import Hashable, Iterator
+from functools import lru_cache
+from typing import Annotated, Any, NamedTuple
+from zlib import crc32
+
+import msgspec
+
+from raftproof.judging.adapter.cluster import AdapterCluster, Executed
+from raftproof.judging.adapter.recovery import find_blocked_set, last_position
+from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.judging.adapter.tapes.operations import Tape
+from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, InstallSnapshot, Message, TraceConfiguration
+
+FAMILIES = 5
+INPUTS, IGNORANCE, RELATIONS, MEMBERSHIPS, DEVIATIONS = range(FAMILIES)
+
+Count = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
+
+
+class Sighting(NamedTuple):
+    """A feature, the position of the operation that first reached it, and the events of that operation until then."""
+
+    feature: Count
+    position: Count
+    events: Count
+
+    @property
+    def family(self) -> int:
+        return self.feature % FAMILIES
+
+
+class AbstractServer(NamedTuple):
+    """The part of a server's state that features use."""
+
+    members: TraceConfiguration
+    """The configuration that the server uses."""
+    committed: TraceConfiguration
+    latest: TraceConfiguration
+    local: Hashable
+    ignorance: Hashable
+
+
+@lru_cache(100_000)
+def number_of(family: int, feature: Hashable) -> int:
+    """Return a number for a feature that is the same in all processes."""
+    return crc32(repr(feature).encode()) // FAMILIES * FAMILIES + family
+
+
+def compare(one: Any, other: Any) -> int:
+    return int(one > other) - int(one < other)
+
+
+def status_in(members: TraceConfiguration, server: str) -> tuple[bool, ...]:
+    return server in members.voters, server in members.outgoing, server in members.learners
+
+
+def is_refusal(message: Message | None) -> bool:
+    return isinstance(message, AppendEntriesResponse) and not message.success
+
+
+def play_with_features(cluster: AdapterCluster, tape: Tape, sightings: dict[int, Sighting]) -> tuple[str, ...] | None:
+    """Play a tape like `TapeInterpreter.play`, and add the first sighting of each feature to `sightings`."""
+    features = RunFeatures(cluster)
+
+    def record(executed: Executed) -> None:
+        for feature in features.of_event(executed):
+            if feature not in sightings:
+                sightings[feature] = Sighting(feature, interpreter.position, interpreter.events)
+
+    interpreter = TapeInterpreter(cluster, record)
+    return interpreter.play(tape)
+
+
+class RunFeatures:
+    """Follows a run, and computes the features of each event."""
+
+    def __init__(self, cluster: AdapterCluster) -> None:
+        self._cluster = cluster
+        self._servers = {server: self._abstract(server) for server in cluster.servers}
+
+    def of_event(self, executed: Executed) -> list[int]:
+        """Return the features of the cluster's last event. This must be called after each event."""
+        if not executed.steps or self._cluster.violation is not None:
+            return []
+        server = executed.event.server
+        was = self._servers[server]
+        self._servers[server] = self._abstract(server)
+        return [*self._of_input(executed, was), *self._of_members(executed, was), *self._of_pairs(executed, was)]
+
+    def _of_input(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
+        cluster = self._cluster
+        server, message, before = executed.event.server, executed.message, executed.before
+        input: Hashable = executed.event.do
+        if message is not None:
+            is_positive = getattr(message, "success", False) or getattr(message, "granted", False)
+            input = getattr(message, "what", type(message).__name__), is_positive, compare(message.term, before.term)
+        if isinstance(message, AppendEntries | InstallSnapshot) and message.term >= before.term:
+            index = message.prev_index if isinstance(message, AppendEntries) else message.index
+            position = index < cluster.snapshots[server], compare(index, before.commit), compare(index, before.last)
+            is_truncated = any(step.log and step.log.keep < before.last for step in executed.steps)
+            yield number_of(INPUTS, (input, position, is_truncated))
+        if cluster.states[server] != before or any(step.sends or step.answers for step in executed.steps):
+            yield number_of(INPUTS, (input, before.role == "leader", was.local))
+            yield number_of(IGNORANCE, (input, before.role, was.ignorance))
+
+    def _of_members(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
+        cluster, views = self._cluster, self._servers
+        server, before = executed.event.server, executed.before
+        state = cluster.states[server]
+        if state.match and state.match != before.match:
+            # The more the followers differ, the harder a quorum is to count.
+            distinct_logs = len(set(state.match.values()))
+            yield number_of(MEMBERSHIPS, (len(state.match), distinct_logs, state.commit > before.commit))
+        if views[server].members != was.members:
+            agreed = cluster.configurations(cluster.committed_log)[-1]
+            beliefs = {(status_in(agreed, name), view.members == agreed) for name, view in views.items()}
+            yield number_of(MEMBERSHIPS, tuple(sorted(beliefs)))
+        if state.last != before.last and (blocked := find_blocked_set(cluster)):
+            statuses = sorted((status_in(views[name].latest, name), name in cluster.setup.spares) for name in blocked)
+            yield number_of(RELATIONS, (*statuses, len(blocked) == len(cluster.servers)))
+
+    def _of_pairs(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
+        """Yield the relations of the event's server to the others, and its deviations in these relations."""
+        server = executed.event.server
+        guards = [deviation.guard for deviation in executed.deviations if not deviation.is_neglect]
+        has_changed = self._cluster.states[server] != executed.before or executed.event.do == "compact"
+        if has_changed or guards or is_refusal(executed.message):
+            for other in (other for other in self._cluster.running if other != server):
+                for relation in (*self._relations(server, other), *self._relations(other, server)):
+                    yield number_of(RELATIONS, relation)
+                    yield from (number_of(DEVIATIONS, (guard, relation)) for guard in guards)
+        for deviation in executed.deviations:
+            yield number_of(DEVIATIONS, (deviation.guard, was.local, was.ignorance, status_in(was.latest, server)))
+
+    def _abstract(self, server: str) -> AbstractServer:
+        cluster = self._cluster
+        state, log = cluster.states[server], cluster.logs[server]
+        is_lagging = cluster.has_unapplied_entries(server)
+        applied, *changes = cluster.configurations(log, cluster.applied[server] if is_lagging else state.commit)
+        members, latest = state.configuration or applied, [applied, *changes][-1]
+        is_writing = cluster.pending[server] > 0
+        local = status_in(members, server), bool(members.outgoing), min(len(changes), 2), is_lagging, is_writing
+        is_deposed = any(other.term > state.term for other in cluster.states.values())
+        has_own_commit = 0 < state.commit <= len(log) and log[state.commit - 1].term == state.term
+        committed = cluster.committed_log
+        is_behind = state.commit < len(committed), state.last < len(committed)
+        ignorance = is_deposed, is_behind, has_own_commit, members == cluster.configurations(committed)[-1]
+        return AbstractServer(members, applied, latest, local, ignorance)
+
+    def _relations(self, server: str, other: str) -> Iterator[Hashable]:
+        """Yield what could keep a leader from updating another server, or a server from getting its vote."""
+        cluster = self._cluster
+        ours, theirs = cluster.states[server], cluster.states[other]
+        we, they = self._servers[server], self._servers[other]
+        our_log, their_log = cluster.logs[server], cluster.logs[other]
+        terms = compare(ours.term, theirs.term)
+        if ours.role == "leader":
+            needs_snapshot = theirs.last < cluster.snapshots[server]
+            match = (ours.match or {}).get(other, 0)
+            is_compacted_ahead = match < cluster.snapshots[other]
+            common = min(len(our_log), len(their_log))
+            has_conflict = common > 0 and our_log[common - 1].term != their_log[common - 1].term
+            yield terms, theirs.role, compare(ours.last, theirs.last), has_conflict
+            yield needs_snapshot, is_compacted_ahead, has_conflict, cluster.snapshots[server] > theirs.commit
+            yield needs_snapshot, match < theirs.commit, is_refusal(cluster.messages.last_arrived.get((other, server)))
+            yield (
+                needs_snapshot,
+                status_in(we.members, other),
+                status_in(they.members, other),
+                len(we.members.voters) > 1,
+            )
+        if last_position(our_log) > last_position(their_log):
+            yield terms, ours.role, theirs.role, ours.last > theirs.last, cluster.setup.options.pre_vote
+            views = (status_in(members, each) for members in (we.latest, they.latest) for each in (server, other))
+            yield *views, we.committed == we.latest, len(they.latest.voters) % 2

@@ -1,0 +1,402 @@
+"""The meaning of a tape. It serves every adapter, and the interpreters in the kits must produce the same events.
+
+An operation that is not possible now, or that the adapter does not support, does nothing.
+"""
+
+from collections.abc import Callable, Sequence
+from itertools import permutations
+from typing import Any, cast
+
+from msgspec.structs import replace
+
+from raftproof.judging.adapter.cluster import AdapterCluster, Executed
+from raftproof.judging.adapter.network import Link
+from raftproof.judging.adapter.protocol import ClusterEvent, EventKind, Membership
+from raftproof.judging.adapter.recovery import find_blocked_set, last_position, must_recover, removed_servers
+from raftproof.judging.adapter.schedules.macro_steps import loyal_followers
+from raftproof.judging.adapter.tapes.operations import (
+    EVERYONE,
+    FAILS_CALLS,
+    ITSELF,
+    MESSAGE_TYPES,
+    NEWCOMER,
+    Milestone,
+    OperationKind,
+    Selector,
+    Tape,
+    TapeOperation,
+)
+from raftproof.oracle.steps import Fetch, Message, Other, PreVote, RequestVote, TraceConfiguration
+
+MAX_WAITING = 64
+"""Before each operation, the oldest messages above this number are lost."""
+
+MAX_RUN_EVENTS = 255
+
+QUIET_EVENTS = 10
+"""A RUN ends after this many events for each server without a change, because some libraries never stop sending."""
+
+CRASH_POINTS = 5
+"""A server that crashes within a step does so after fewer than this many effects."""
+
+MAX_REPLAYED = 16
+
+
+class TapeInterpreter:
+    """Executes the operations of one tape on a cluster.
+
+    Attributes:
+        position: The position on the tape of the present operation.
+        events: The number of events that the present operation has executed.
+    """
+
+    def __init__(self, cluster: AdapterCluster, after_event: Callable[[Executed], None] = lambda _: None) -> None:
+        self.position = 0
+        self.events = 0
+        self._cluster = cluster
+        self._after_event = after_event
+        self._cut: set[Link] = set()
+        self._held_types: Sequence[type] = ()
+        self._hearing: set[str] = set()
+        self._crash_countdown = 0
+        self._crash_after = 0
+        self._milestones = 0
+        """The milestones that the last event has reached."""
+        self._has_changed = False
+        """Whether the last event has changed its server's term, role, commit index or last index."""
+
+    def play(self, tape: Tape) -> tuple[str, ...] | None:
+        """Play a tape up to the first violation. If it asks for a recovery, return the servers that stay down."""
+        messages = self._cluster.messages
+        for self.position, operation in enumerate(tape.operations()):
+            kind = OperationKind(operation.kind % len(OperationKind))
+            self.events = 0
+            del messages.waiting[:-MAX_WAITING]
+            server = self._select(operation.server)
+            if self._cluster.violation is not None:
+                break
+            if kind is OperationKind.RECOVER:
+                return self._recover(operation)
+            if kind <= OperationKind.PAUSE:
+                self._request(cast(EventKind, kind.name.lower()), server)
+            elif kind is OperationKind.RESTART or self._is_active(server):
+                getattr(self, f"_{kind.name.lower()}")(server, operation.x, operation.y)
+        return None
+
+    # Servers
+
+    def _is_active(self, server: str) -> bool:
+        return server not in self._cluster.crashed and server not in self._cluster.paused
+
+    def _leads(self, server: str) -> bool:
+        return self._cluster.states[server].role == "leader" and self._is_active(server)
+
+    def _rotation(self, selector: int) -> tuple[str, ...]:
+        servers = self._cluster.servers
+        first = (selector & 0x0F) % len(servers)
+        return servers[first:] + servers[:first]
+
+    def _select(self, selector: int) -> str:
+        """Return the server of an operation. It is inactive only if all servers are."""
+        cluster = self._cluster
+        active = list(filter(self._is_active, self._rotation(selector))) or [cluster.servers[0]]
+        fitting = []
+        match selector & 0x70:
+            case Selector.NEWEST_LEADER:
+                fitting = sorted(filter(self._leads, active), key=lambda server: -cluster.states[server].term)
+            case Selector.OLDEST_LEADER:
+                fitting = sorted(filter(self._leads, active), key=lambda server: cluster.states[server].term)
+            case Selector.NON_LEADER:
+                fitting = [server for server in active if not self._leads(server)]
+            case Selector.LATEST:
+                fitting = [executed.event.server for executed in cluster.executed[-1:]]
+                fitting = list(filter(self._is_active, fitting))
+            case Selector.BUSY:
+                fitting = [each for each in active if cluster.pending[each] or cluster.has_unapplied_entries(each)]
+        return (fitting or active)[0]
+
+    def _servers_in(self, bits: int) -> list[str]:
+        return [server for position, server in enumerate(self._cluster.servers) if bits >> position % 8 & 1]
+
+    def _group(self, server: str, bits: int, flags: int) -> set[str]:
+        """Return a set of servers. With an odd `flags`, it also contains the selected server."""
+        return {*self._servers_in(bits), *([server] if flags & 1 else [])}
+
+    def _members_of(self, server: str) -> TraceConfiguration:
+        return self._cluster.configurations(self._cluster.logs[server])[-1]
+
+    # Events
+
+    def _request(self, do: EventKind, server: str, **fields: Any) -> bool:
+        return self._execute(ClusterEvent(self._cluster.next_number, do, server, **fields))
+
+    def _arrive(self, message: Message) -> bool:
+        cluster = self._cluster
+        if not self._is_active(message.to):
+            return False
+        cluster.messages.set_aside(message)
+        event = cluster.messages.delivery(message, cluster.next_number)
+        if message.to in self._hearing and isinstance(message, RequestVote | PreVote):
+            event = replace(event, hears_leader=True)
+        return self._execute(event)
+
+    def _execute(self, event: ClusterEvent) -> bool:
+        cluster = self._cluster
+        may_crash = event.do not in ("crash", "restart", "pause", "resume")
+        if may_crash and self._crash_countdown == 1:
+            event = replace(event, crash_after=self._crash_after)
+        before = cluster.states[event.server]
+        if not cluster.execute(event):
+            return False
+        self.events += 1
+        if may_crash and self._crash_countdown:
+            self._crash_countdown -= 1
+        after = cluster.states[event.server] if self._is_active(event.server) else before
+        self._milestones = (
+            Milestone.ELECTION * (after.role == "leader" and (before.role != "leader" or before.term != after.term))
+            | Milestone.APPEND * (after.last != before.last)
+            | Milestone.COMMIT * (after.commit != before.commit)
+        )
+        self._has_changed = bool(self._milestones) or (after.term, after.role) != (before.term, before.role)
+        self._after_event(cluster.executed[-1])
+        return True
+
+    # Requests with arguments
+
+    def _member(self, server: str, choice: int) -> str:
+        """Return the member that a request is about: see `ITSELF` and `NEWCOMER`."""
+        servers = self._cluster.servers
+        if choice < ITSELF:
+            return servers[choice % len(servers)]
+        members = self._members_of(server)
+        learners = [each for each in servers if each in members.learners]
+        outsiders = [each for each in servers if not members.is_voter(each)]
+        return [*learners, *outsiders, server][0] if choice >= NEWCOMER else server
+
+    def _transfer(self, server: str, successor: int, _: int) -> None:
+        self._request("transfer", server, member=self._member(server, successor))
+
+    def _change(self, server: str, choice: int, second: int) -> None:
+        """Request one of the two changes that a member's present status allows, but keep the last voter."""
+        members, member = self._members_of(server), self._member(server, choice)
+        targets: tuple[Membership, Membership] = ("voter", "learner")
+        if members.is_voter(member):
+            targets = ("removed", "learner")
+        elif member in members.learners:
+            targets = ("voter", "removed")
+        if members.voters != {member}:
+            self._request("change", server, member=member, to=targets[second & 1 and "learners" in self._cluster.can])
+
+    def _change_voters(self, server: str, bits: int, _: int) -> None:
+        """Remove the voters of a set, and add its other servers."""
+        voters, moved = self._members_of(server).voters, self._servers_in(bits)
+        if moved and set(moved) != voters:
+            add = tuple(member for member in moved if member not in voters)
+            self._request("change_voters", server, add=add, remove=tuple(filter(voters.__contains__, moved)))
+
+    def _restart(self, _: str, bits: int, __: int) -> None:
+        """Restart the crashed servers of a set, and resume its paused servers."""
+        for server in self._servers_in(bits):
+            self._request("resume" if server in self._cluster.paused else "restart", server)
+
+    # Progress
+
+    def _run(self, leader: str, limit: int, options: int) -> None:
+        """Complete writes, apply entries and deliver messages in order, for at most `limit` events.
+
+        `options` contains the milestones at which to stop. Its lowest two bits allow that many heartbeats of the
+        selected leader, because some libraries replicate only then.
+        """
+        cluster = self._cluster
+        heartbeats = options & 0x03
+        waiting_machines: set[str] = set()
+        quiet = 0
+        for _ in range(limit):
+            if quiet >= QUIET_EVENTS * len(cluster.servers) or not self._advance(waiting_machines):
+                if not (heartbeats and self._has_straggler(leader) and self._request("heartbeat", leader)):
+                    return
+                heartbeats -= 1
+                quiet = 0
+            if self._milestones & options:
+                return
+            quiet = 0 if self._has_changed else quiet + 1
+
+    def _advance(self, waiting_machines: set[str]) -> bool:
+        """Execute the next event that no fault prevents. A machine that applies nothing joins `waiting_machines`."""
+        cluster = self._cluster
+        for server in filter(self._is_active, cluster.servers):
+            if cluster.pending[server]:
+                if server not in cluster.stalled:
+                    return self._request("complete", server)
+            elif cluster.has_unapplied_entries(server) and server not in cluster.lagging | waiting_machines:
+                applied = cluster.applied[server]
+                is_executed = self._request("apply", server)
+                if cluster.applied[server] == applied:
+                    waiting_machines.add(server)
+                return is_executed
+        message = next(filter(self._passes, cluster.messages.waiting), None)
+        return message is not None and self._arrive(message)
+
+    def _passes(self, message: Message) -> bool:
+        is_held = (message.sender, message.to) in self._cut or type(message) in self._held_types
+        return not is_held and self._is_active(message.to)
+
+    def _has_straggler(self, leader: str) -> bool:
+        """Return whether a server leads, and reaches a member that has not committed the leader's whole log."""
+        cluster = self._cluster
+        if not self._leads(leader):
+            return False
+        members = self._members_of(leader)
+        reached = (each for each in cluster.servers if self._is_active(each) and (leader, each) not in self._cut)
+        followers = (each for each in reached if members.is_voter(each) or each in members.learners)
+        return any(cluster.states[follower].commit < cluster.states[leader].last for follower in followers)
+
+    def _campaign(self, server: str, attempts: int, only_if_leaderless: int) -> None:
+        """Fire a server's election timer up to four times, and stop at the moment when it leads.
+
+        With ticks, let as many election timeouts pass instead, until any server is elected.
+        """
+        cluster = self._cluster
+        if only_if_leaderless & 1 and any(map(self._leads, cluster.servers)):
+            return
+        attempts = 1 + attempts % 4
+        if cluster.setup.options.ticks and cluster.declared_clock:
+            for _ in range(attempts * cluster.declared_clock.max_election_ticks):
+                if self._tick_clocks(list(cluster.clocks.order), Milestone.ELECTION):
+                    return
+            return
+        reached = [other for other in cluster.servers if (server, other) not in self._cut]
+        for attempt in range(attempts):
+            for follower in loyal_followers(cluster, server, reached) if attempt and not self._leads(server) else ():
+                waiting = len(cluster.messages.waiting)
+                self._request("timeout", follower)
+                del cluster.messages.waiting[waiting:]
+            if not self._leads(server) and self._request("timeout", server) and not self._leads(server):
+                self._run(server, MAX_RUN_EVENTS, Milestone.ELECTION)
+
+    def _tick(self, _: str, rounds: int, fast: int) -> None:
+        """Let all clocks tick for some rounds. The clocks of the set `fast` tick again whenever their drift allows."""
+        clocks = self._cluster.clocks
+        fast_servers = self._servers_in(fast)
+        for _round in range(rounds if self._cluster.setup.options.ticks else 0):
+            self._tick_clocks(list(clocks.order), 0)
+            if any(server not in fast_servers for server in clocks.order):
+                self._tick_clocks([server for server in clocks.order if server in fast_servers], 0)
+
+    def _tick_clocks(self, servers: Sequence[str], milestones: int) -> bool:
+        """Tick some clocks, with a RUN after each. Return whether a milestone has ended this early."""
+        for server in servers:
+            if self._request("tick", server):
+                if not self._milestones & milestones:
+                    self._run(server, MAX_RUN_EVENTS, milestones)
+                if self._milestones & milestones:
+                    return True
+        return False
+
+    # Single messages
+
+    def _deliver(self, _: str, choice: int, from_newest: int) -> None:
+        """Deliver one waiting message, counted from the oldest or from the newest."""
+        if waiting := self._cluster.messages.waiting:
+            position = choice % len(waiting)
+            self._arrive(waiting[-1 - position if from_newest & 1 else position])
+
+    def _inbox(self, server: str) -> list[Message]:
+        """Return all messages to a server that the network may still deliver, in the order of sending."""
+        messages = self._cluster.messages
+        return [message for message in messages.sent if message.to == server and messages.may_arrive(message)]
+
+    def _repeat(self, server: str, type_choice: int, age: int) -> None:
+        """Deliver an old message. Its type is chosen first, so that rare types are as likely as others.
+
+        Both choices count backwards: from the type that has appeared last, and from the newest message of that type.
+        """
+        by_type: dict[object, list[Message]] = {}
+        for message in self._inbox(server):
+            by_type.setdefault(getattr(message, "what", type(message)), []).append(message)
+        if by_type:
+            candidates = list(by_type.values())[-1 - type_choice % len(by_type)]
+            self._arrive(candidates[-1 - age % len(candidates)])
+
+    def _replay(self, server: str, age: int, length: int) -> None:
+        """Deliver a stretch of old messages in order, as a retrying transport does.
+
+        Messages of a later term are skipped, because the server would ignore all others after one of them.
+        """
+        term = self._cluster.states[server].term
+        if inbox := [message for message in self._inbox(server) if message.term <= term]:
+            end = len(inbox) - age % len(inbox)
+            for message in inbox[max(0, end - 1 - length % MAX_REPLAYED) : end]:
+                if self._cluster.messages.may_arrive(message):
+                    self._arrive(message)
+
+    def _drop(self, server: str, bits: int, flags: int) -> None:
+        """Lose the waiting messages to a group. With bit 1 of `flags`, the server's calls to the group fail, too."""
+        group, waiting = self._group(server, bits, flags), self._cluster.messages.waiting
+        waiting[:] = [message for message in waiting if message.to not in group]
+        for member in sorted(group - {server}) if flags & FAILS_CALLS else ():
+            self._request("unreachable", server, member=member)
+
+    # Faults
+
+    def _partition(self, server: str, preferred: int, size: int) -> None:
+        """Heal all links, and then separate one side from the other servers.
+
+        The side begins with the selected server, and takes the `preferred` servers first. It has `size` servers, or for
+        a size of 0, just enough voters for a quorum.
+        """
+        servers, members = self._cluster.servers, self._members_of(server)
+        size %= 16
+        side = {server}
+        for other in (*self._servers_in(preferred), *servers):
+            if len(side) < size or (not size and members.is_voter(other) and not members.is_quorum(frozenset(side))):
+                side.add(other)
+        self._cut = {(sender, to) for sender, to in permutations(servers, 2) if (sender in side) != (to in side)}
+
+    def _cut_links(self, server: str, bits: int, directions: int) -> None:
+        """Also cut the links from a server to a set (bit 0 of `directions`), and those back (bit 1)."""
+        for other in self._servers_in(bits):
+            if other != server and directions & 1:
+                self._cut.add((server, other))
+            if other != server and directions & 2:
+                self._cut.add((other, server))
+
+    def _hold(self, _: str, low: int, high: int) -> None:
+        """Keep the messages of some types waiting."""
+        self._held_types = [kind for bit, kind in enumerate(MESSAGE_TYPES) if (high << 8 | low) >> bit & 1]
+        if Other in self._held_types:  # a bit of its own would change the meaning of saved tapes
+            self._held_types = [*self._held_types, Fetch]
+
+    def _stall_disks(self, server: str, bits: int, flags: int) -> None:
+        self._cluster.stalled = self._group(server, bits, flags)
+
+    def _stall_machines(self, server: str, bits: int, flags: int) -> None:
+        self._cluster.lagging = self._group(server, bits, flags)
+
+    def _hear_leader(self, server: str, bits: int, flags: int) -> None:
+        """Tell a group, with each vote request, that it has heard from a leader recently."""
+        self._hearing = self._group(server, bits, flags)
+
+    def _crash_within(self, _: str, effects: int, skipped: int) -> None:
+        """Skip some steps, and let the server of the next step crash after some effects."""
+        if "crash_after" in self._cluster.can:
+            self._crash_after, self._crash_countdown = effects % CRASH_POINTS, 1 + skipped
+
+    def _recover(self, operation: TapeOperation) -> tuple[str, ...]:
+        """End the tape. Leave as many servers of a set down as Raft allows, beginning at the operation's position.
+
+        With an odd last byte, those with the best logs go first. If the set has all servers, prefer a choice that makes
+        an election hard; only the kits lack this preference.
+        """
+        cluster = self._cluster
+        if operation.x == EVERYONE and (blocked := find_blocked_set(cluster)):
+            return tuple(server for server in cluster.servers if server not in blocked)
+        present = frozenset(cluster.servers) - removed_servers(cluster)
+        down: list[str] = []
+        order = list(self._rotation(operation.server))
+        if operation.y & 1:
+            order.sort(key=lambda server: last_position(cluster.logs[server]), reverse=True)
+        for server in order:
+            if server in self._servers_in(operation.x) and must_recover(cluster, present - {server, *down}):
+                down.append(server)
+        return tuple(sorted(down))

@@ -1,0 +1,136 @@
+"""The request "play", with which an adapter plays tapes in its own process, without a round trip for each step.
+
+A kit watches a tape only with cheap monitors, and with a simplified recovery. What they notice is a *suspicion*, which
+becomes a finding only if the oracle confirms it.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+from msgspec.structs import force_setattr
+
+from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, StoppedError, shown
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.tapes.features import Count, Sighting
+from raftproof.judging.adapter.tapes.operations import Tape
+from raftproof.judging.findings.symptoms import without_values
+from raftproof.oracle.errors import NoResponseError
+
+CRASH = "the adapter ends"
+HANG = "the adapter does not respond"
+"""The suspicions of a tape that has left no response."""
+
+
+class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What a kit reports of one tape.
+
+    Attributes:
+        steps: The number of events, including those of the recovery.
+        features: The first sighting of each feature before the recovery.
+        suspicion: What has ended the tape, or "". Equal texts suggest the same bug.
+        events: All events, but only if the request has asked for them.
+        recovery_start: The number of events before the recovery, if it has begun.
+        down: If the suspicion is that the recovery stalls, the servers that were down in it.
+    """
+
+    steps: Count
+    features: list[Sighting] = []
+    suspicion: str = ""
+    events: tuple[ClusterEvent, ...] = ()
+    recovery_start: Count | None = None
+    down: tuple[str, ...] | None = None
+
+    def __post_init__(self) -> None:
+        if self.is_panic:  # the values in its text differ between the runs of one bug
+            force_setattr(self, "suspicion", without_values(self.suspicion))
+
+    @property
+    def is_panic(self) -> bool:
+        return self.suspicion.startswith("panic")
+
+    @property
+    def has_no_response(self) -> bool:
+        return self.suspicion in (CRASH, HANG)
+
+    def schedule(self, tape: Tape) -> Schedule:
+        """Return the events for the oracle, which runs its own recovery instead of one that has stalled."""
+        return Schedule(tape.setup, self.events if self.down is None else self.events[: self.recovery_start], self.down)
+
+
+class PlayResponse(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The response to "play", with one result for each tape."""
+
+    played: list[PlayedTape]
+
+
+class PlayFailure(NamedTuple):
+    """A request that has left no response. `tape` is None if none of its tapes does that alone."""
+
+    suspicion: str
+    error: str
+    tape: Tape | None
+
+
+class KitPlayer:
+    """Sends tapes to an adapter that has the capability "play", and passes the number of their steps to `on_steps`.
+
+    Attributes:
+        failures: The crashes and hangs of all requests. The caller removes those that it has dealt with.
+    """
+
+    def __init__(self, adapter: Adapter, on_steps: Callable[[int], None] = lambda _: None) -> None:
+        self.failures: list[PlayFailure] = []
+        self._adapter = adapter
+        self._on_steps = on_steps
+
+    def play(self, tapes: Sequence[Tape], patience: int = 1, with_events: bool = False) -> list[PlayedTape]:
+        """Play tapes. `patience` multiplies the rounds of their recoveries. Raises AdapterError.
+
+        If the process ends or hangs, the tapes are played one by one in new processes, which shows the guilty tape. The
+        results end at a tape that hangs, because each further one might take as long.
+        """
+        try:
+            return self._ask(tapes, patience, with_events)
+        except (StoppedError, NoResponseError) as error:
+            failure = PlayFailure(CRASH if isinstance(error, StoppedError) else HANG, str(error), None)
+        if len(tapes) == 1:
+            self.failures.append(failure._replace(tape=tapes[0]))
+            self._on_steps(tapes[0].length)
+            return [PlayedTape(tapes[0].length, suspicion=failure.suspicion)]
+        results: list[PlayedTape] = []
+        for tape in tapes:
+            results += self.play([tape], patience, with_events)
+            if results[-1].suspicion == HANG:
+                break
+        if not any(result.has_no_response for result in results):
+            self.failures.append(failure)
+        return results
+
+    def _ask(self, tapes: Sequence[Tape], patience: int, with_events: bool) -> list[PlayedTape]:
+        request = {"do": "play", "tapes": list(map(request_for, tapes)), "patience": patience, "events": with_events}
+        said = self._adapter.ask(request)
+        try:
+            played = msgspec.convert(said, PlayResponse).played
+        except msgspec.ValidationError as error:
+            raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to play: {error}") from error
+        if len(played) != len(tapes):
+            raise AdapterError(f"{self._adapter.name}: invalid response to play: expected a result for each tape")
+        for tape, result in zip(tapes, played, strict=True):
+            if strangers := named_servers(result) - {*tape.setup.servers, None}:
+                raise AdapterError(
+                    f"{self._adapter.name}: invalid response to play: unknown server {strangers.pop()!r}"
+                )
+            self._on_steps(result.steps)
+        return played
+
+
+def named_servers(played: PlayedTape) -> set[str | None]:
+    named = ((event.server, event.sender, event.member, *event.add, *event.remove) for event in played.events)
+    return set(played.down or ()).union(*named)
+
+
+def request_for(tape: Tape) -> dict[str, Any]:
+    """Return the fields of "begin" for a tape, with its operations and, if the user has chosen one, its network."""
+    request = tape.setup.request() | {"operations": tape.code.hex()}
+    return request | {"network": tape.setup.network.value} if tape.setup.network else request

@@ -1,0 +1,134 @@
+"""The format of a tape. The kits for Go and Rust use the same numbers, so a change here needs a change there."""
+
+from collections.abc import Iterable, Iterator
+from enum import IntEnum
+from typing import NamedTuple
+
+from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.oracle import steps as msg
+
+OPERATION_BYTES = 4
+
+EVERYONE = 0xFF
+"""The set of all servers. Bit i of a set stands for the servers at the positions i and i + 8."""
+
+FAILS_CALLS = 0x02
+"""A flag of DROP. It needs the capability "unreachable", which no kit that plays tapes has."""
+
+ITSELF = 128
+NEWCOMER = 192
+"""A transfer or a change names a member by its position. From ITSELF on, it means the selected server, and from
+NEWCOMER on, the first learner or else the first server that is no member."""
+
+
+class OperationKind(IntEnum):
+    """What an operation does. The method of the same name in `TapeInterpreter` explains its arguments."""
+
+    # The request of the same name, without arguments.
+    TIMEOUT = 0
+    HEARTBEAT = 1
+    CHECK_QUORUM = 2
+    PROPOSE = 3
+    READ = 4
+    COMPACT = 5
+    APPLY = 6
+    SYNC = 7
+    COMPLETE = 8
+    FAIL = 9
+    CRASH = 10
+    PAUSE = 11
+
+    # Requests with arguments.
+    TRANSFER = 12
+    CHANGE = 13
+    CHANGE_VOTERS = 14
+    RESTART = 15
+
+    # Progress within the limits that the present faults set.
+    RUN = 16
+    CAMPAIGN = 17
+    TICK = 18
+
+    # Single messages, whatever the faults.
+    DELIVER = 19
+    REPEAT = 20
+    REPLAY = 21
+    DROP = 22
+
+    # Faults, which last until the next operation of their kind.
+    PARTITION = 23
+    CUT_LINKS = 24
+    HOLD = 25
+    STALL_DISKS = 26
+    STALL_MACHINES = 27
+    HEAR_LEADER = 28
+    CRASH_WITHIN = 29
+
+    RECOVER = 30
+
+
+class Selector(IntEnum):
+    """How an operation selects its server: the upper half of its second byte.
+
+    The lower half is a position. The search begins there, and takes the first active server if no server fits.
+    """
+
+    POSITION = 0x00
+    NEWEST_LEADER = 0x10
+    OLDEST_LEADER = 0x20
+    NON_LEADER = 0x30
+    LATEST = 0x40
+    """The server of the last event."""
+    BUSY = 0x50
+    """A server with pending writes or unapplied entries."""
+
+
+class Milestone(IntEnum):
+    """The changes in a server after which RUN can stop early. They are bits of its last byte."""
+
+    ELECTION = 0x10
+    APPEND = 0x20
+    COMMIT = 0x40
+
+
+MESSAGE_TYPES = (
+    msg.RequestVote, msg.RequestVoteResponse, msg.PreVote, msg.PreVoteResponse, msg.AppendEntries,
+    msg.AppendEntriesResponse, msg.Heartbeat, msg.HeartbeatResponse, msg.InstallSnapshot, msg.TimeoutNow, msg.Other,
+)  # fmt: skip
+"""The order of the bits with which HOLD names types of messages."""
+
+
+class TapeOperation(NamedTuple):
+    """Four bytes: an `OperationKind`, a `Selector` plus a position, and two arguments."""
+
+    kind: int
+    server: int = 0
+    x: int = 0
+    y: int = 0
+
+    def __str__(self) -> str:
+        return f"{OperationKind(self.kind % len(OperationKind)).name} {bytes(self[1:]).hex()}"
+
+
+class Tape(NamedTuple):
+    """A whole run: its setup, and its operations as bytes."""
+
+    setup: ClusterSetup
+    code: bytes = b""
+
+    @property
+    def length(self) -> int:
+        return len(self.code) // OPERATION_BYTES
+
+    def operations(self) -> Iterator[TapeOperation]:
+        return map(TapeOperation, *(self.code[offset::OPERATION_BYTES] for offset in range(OPERATION_BYTES)))
+
+    def with_operations(self, operations: Iterable[TapeOperation]) -> "Tape":
+        return Tape(self.setup, b"".join(map(bytes, operations)))
+
+    def prefix(self, position: int, events: int) -> "Tape":
+        """Return the tape up to the operation at a position. If that is a RUN, it stops after this number of events."""
+        code = bytearray(self.code[: OPERATION_BYTES * (position + 1)])
+        if code and code[-OPERATION_BYTES] == OperationKind.RUN:
+            code[-2] = min(events, code[-2])
+        return Tape(self.setup, bytes(code))

@@ -1,0 +1,431 @@
+"""The adapter judge's verdict: the findings, and what was tested or skipped."""
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.common.verdict import report_module
+from raftproof.common.wording import counted, listed
+from raftproof.judging.adapter import recovery
+from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.coverage.gaps import CodeCoverage
+from raftproof.judging.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.duties.monitor import DutyCounts
+from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
+from raftproof.judging.adapter.findings.known import CheckedEntry
+from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.self_check import QuestionResult
+from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
+from raftproof.judging.adapter.suite.parts import ProbePart, ScriptPart, SuitePart, TapePart
+from raftproof.judging.adapter.suite.replays import EarlierFinding
+from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
+from raftproof.judging.adapter.suite.rounds import METHODS, AdapterSuite, Method
+from raftproof.judging.adapter.tapes.corpus import SavedCorpus
+from raftproof.judging.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
+from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
+from raftproof.judging.judgement import Deviation
+from raftproof.judging.trace.validator import TraceValidator
+
+ENOUGH_STEPS = 30_000
+"""Random runs with at least three servers show every activity many times within this number of steps."""
+
+NOTABLE_SHARE = 0.1
+"""If known findings end a larger share of the runs, then the first line says so, because they may hide other bugs."""
+
+METHOD_NOUNS = {"self-check": "the self-check", "random": "random schedules", "ticks": "schedules with ticks"}
+
+MAIN_FEATURES = {
+    "entries committed": "commits",
+    "restarts": "restarts",
+    "snapshots installed": "snapshot transfers",
+    "membership changes": "membership changes",
+    "reads answered": "reads",
+}
+"""The statistics that the first line of a report mentions if they are 0, with their names in that line."""
+
+ALWAYS_LEFT_OUT = SkippedPart(
+    "real disk and network code, and races within a server", "an adapter cannot exercise them"
+)
+
+
+class SampledPart(NamedTuple):
+    """Counts for a part of the suite, such as a script or the probes."""
+
+    name: str
+    runs: int
+    recoveries: int
+    requests: int
+
+
+class KitSearch(NamedTuple):
+    """Counts for the tapes (random schedules) that the adapter ran by itself, checked only by its own monitors.
+
+    `suspicions` counts the tapes in which the monitors noticed more than a slow recovery. Of those, the oracle
+    `confirmed` some as violations and `dismissed` others. The `unjudged` tapes resembled a confirmed one, or
+    came after the library was rejected.
+    """
+
+    tapes: int = 0
+    steps: int = 0
+    suspicions: int = 0
+    confirmed: int = 0
+    dismissed: int = 0
+    unjudged: int = 0
+
+
+@dataclass(frozen=True)
+class AdapterJudgement(SuiteJudgement[Reproduction]):
+    """The result of testing a Raft library with `judge_adapter`.
+
+    The judge controls the library through a small program, the adapter. Read `verdict` for the outcome, and `findings`
+    for the problems that were found. Deviations from the Raft specification count as problems, unless you accepted them
+    with the `baseline` or `allow` argument of `judge_adapter`. The verdict is "reject" if the library violated a safety
+    property or panicked, or if the cluster got stuck.
+
+    Attributes:
+        command: The command that starts the adapter.
+        questions: The results of the self-check, which tests the adapter itself.
+        sampled: Summaries of the scripted runs and the random runs.
+        played: The tapes that the adapter has played in its own process, in addition to `sampled`.
+        corpus: The tapes that have reached rare states. Pass it to the next run, which continues from them.
+        restored_features: The number of abstract states in the saved corpus that this run started from.
+        sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and recovery tests.
+        unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
+        code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
+            judge only replayed a saved run or only ran the self-check.
+        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` counts the steps
+            that were checked against both the specification and the safety properties. `queue_steps[False]` counts the
+            steps that were checked only against the safety properties.
+        deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
+        duty_counts: How often each duty fell due. Each key consists of the duty's name, whether the duty was promised
+            for the run, and whether it was met.
+        idle_duties: The promised duties that never fell due, and so were not tested.
+        accepted: The deviations that you accept under any circumstances, with `allow` or in the baseline.
+        entries: The known findings of your baseline, each with its status. They are not among the `findings`.
+        earlier: The results of replaying the findings of earlier runs.
+        reproductions: All schedules that the judge has kept for the `findings`, including those that a report omits.
+        adapter_errors: The ways in which the adapter itself broke the adapter protocol.
+    """
+
+    command: str = ""
+    capabilities: Capabilities | None = None
+    questions: tuple[QuestionResult, ...] = ()
+    sampled: tuple[SampledPart, ...] = ()
+    played: KitSearch = field(default_factory=KitSearch)
+    corpus: SavedCorpus | None = field(default=None, repr=False)
+    restored_features: int = 0
+    sent_inputs: Mapping[str, int] = field(default_factory=dict)
+    unseen_inputs: tuple[UnseenInput, ...] = ()
+    code_coverage: CodeCoverage | None = None
+    queue_steps: Mapping[bool, int] = field(default_factory=Counter)
+    deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
+    duty_counts: DutyCounts = field(default_factory=Counter)
+    idle_duties: tuple[str, ...] = ()
+    accepted: tuple[AcceptedDeviation, ...] = ()
+    entries: tuple[CheckedEntry, ...] = ()
+    earlier: tuple[EarlierFinding, ...] = field(default=(), repr=False)
+    reproductions: tuple[Reproduction, ...] = field(default=(), repr=False)
+    adapter_errors: tuple[str, ...] = ()
+
+    @property
+    def met_duties(self) -> tuple[str, ...]:
+        """The duties that fell due and were never neglected. The adapter could promise them."""
+        met = {name for name, _, is_met in self.duty_counts if is_met}
+        neglected = {name for name, _, is_met in self.duty_counts if not is_met}
+        return tuple(name for name in DUTIES if name in met - neglected)
+
+    @property
+    def obsolete_files(self) -> list[Path]:
+        """The files of earlier findings whose schedules have passed, or are among the `findings` again."""
+        reported = [found for finding in self.findings for found in finding.reproductions]
+        schedules = {(found.saved.rule, found.saved.schedule) for found in reported}
+        return [old.path for old in self.earlier if old.has_passed or (old.saved.rule, old.saved.schedule) in schedules]
+
+    @property
+    def baseline_summary(self) -> str:
+        statuses = Counter(checked.status for checked in self.entries)
+        others = [f"{statuses[status]} {status}" for status in ("fixed", "outdated") if statuses[status]]
+        return ", ".join([f"{statuses['known']} known", *others]) if self.entries else ""
+
+    @property
+    def _accepted_unsafe_guards(self) -> list[str]:
+        accepted = {entry.guard for entry in self.accepted}  # the others are known findings, and are listed as such
+        return [guard for guard in super()._accepted_unsafe_guards if guard in accepted]
+
+    def _stories(self) -> str:
+        report = report_module("judging.report.adapters").adapter_report(self)
+        return str(report_module("judging.report.text").stories_text(report))
+
+
+def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:
+    results = suite.results
+    plan = suite.plan
+    findings = tuple(suite.findings())
+    counts: Counter[DeviationKind] = sum((result.deviations for result in results), Counter())
+    errors = [finding.main.violation.reason for finding in findings if finding.kind == "adapter"]
+    errors += [f"{result.part}: {result.error}" for result in results if result.error]
+    examples: dict[str, Deviation] = {}
+    for result in results:
+        for guard, example in result.examples.items():
+            examples.setdefault(guard, example)  # the report says "first in ...", so keep the earliest
+    inputs: InputCounts = sum((result.inputs for result in results), Counter())
+    duty_counts: DutyCounts = sum((result.duties for result in results), Counter())
+    judgement = AdapterJudgement(
+        subject=suite.capabilities.library,
+        checked=sum(result.steps for result in results),
+        unit="steps",
+        against=TraceValidator.against,
+        assumptions=suite.capabilities.assumptions,
+        violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
+        seconds=seconds,
+        deviations=deviations_of(examples, counts, {rule for result in results for rule in result.new_deviations}),
+        command=command,
+        capabilities=suite.capabilities,
+        findings=findings,
+        questions=tuple(suite.questions),
+        sampled=sampled_parts(results),
+        played=kit_search_of(results),
+        corpus=suite.corpus if any(isinstance(result.part, TapePart) for result in results) else None,
+        restored_features=suite.restored_features,
+        cluster_sizes=frozenset(size for result in results for size in result.cluster_sizes),
+        sent_inputs={kind: inputs[kind, True] + inputs[kind, False] for kind, _ in sorted(inputs)},
+        unseen_inputs=unseen_inputs(suite, inputs),
+        skipped=tuple(dict.fromkeys(left_out(suite))),
+        statistics=dict(sum((result.statistics for result in results), Counter())),
+        queue_steps=sum((result.queue_steps for result in results), Counter()),
+        deviation_counts=dict(counts),
+        duty_counts=duty_counts,
+        idle_duties=idle_duties(suite, duty_counts),
+        accepted=plan.baseline.accept,
+        entries=tuple(counted_entries(suite)),
+        earlier=tuple(suite.earlier),
+        reproductions=(*suite.triage.shrunk, *suite.triage.waiting),
+        # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
+        adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
+    )
+    return replace(
+        judgement,
+        open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement, errors))),
+        gaps=tuple(find_gaps(suite, judgement)),
+        minor_gaps=frozenset(counted_gaps(suite, judgement)),
+    )
+
+
+def counted_entries(suite: AdapterSuite) -> Iterator[CheckedEntry]:
+    for checked in suite.entries:
+        yield checked._replace(
+            matches=sum(result.matches[checked.pattern] for result in suite.results if checked.pattern)
+        )
+
+
+def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    """Yield the gaps for the report's first line: what was skipped or never sent."""
+    plan, can = suite.plan, suite.capabilities.can
+    if set(plan.methods) != set(METHODS):
+        yield f"the test was limited to {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])}"
+    if unanswered := sum(question.answer == "known" for question in judgement.questions):
+        yield f"known findings kept {counted(unanswered, 'self-check question')} from being answered"
+    if plan.methods == ("self-check",):
+        return
+    if abandoned := abandoned_runs(suite):
+        yield f"{counted(abandoned, 'run')} could not be checked to the end"
+    shortened = sum(result.shortened_runs for result in suite.results)
+    if shortened > NOTABLE_SHARE * sum(result.runs for result in suite.results):
+        yield f"known findings ended {counted(shortened, 'run')} early"
+    if "applied" not in can:
+        yield "the state machine was not checked"
+    yield from coverage_gaps(suite, judgement)
+
+
+def abandoned_runs(suite: AdapterSuite) -> int:
+    return sum(result.abandoned_runs for result in suite.results)
+
+
+def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    plan = suite.plan
+    if plan.servers is not None:
+        yield f"all clusters began with {counted(plan.servers, 'server')}"
+    if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
+        yield f"no run had {listed(untested, 'or')}"
+    yield from counted_gaps(suite, judgement)
+
+
+def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    """Yield the gaps that nearly every run has. The body of a report repeats them."""
+    if unjudged := judgement.played.unjudged:
+        yield f"{counted(unjudged, 'suspicious tape')} resembled confirmed ones, and went unjudged"
+    if changed := [old for old in suite.earlier if not (old.fails or old.has_passed)]:
+        yield f"{counted(len(changed), 'saved finding')} neither failed nor passed"
+    if judgement.unseen_inputs:
+        yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
+    if judgement.idle_duties:
+        yield f"{counted(len(judgement.idle_duties), 'duty', 'duties')} never fell due"
+    if unfinished := {str(result.part) for result in suite.results if result.left_out}:
+        yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
+
+
+def deviations_of(
+    examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], new: Collection[str]
+) -> tuple[Deviation, ...]:
+    """Return one example for each guard or duty. It is marked as allowed unless its name is among the `new` ones."""
+    deviations = []
+    for guard, example in sorted(examples.items()):
+        kinds = [kind for kind in counts if kind.guard == guard]
+        deviations.append(replace(example, count=sum(counts[kind] for kind in kinds), is_allowed=guard not in new))
+    return tuple(deviations)
+
+
+def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
+    parts: dict[str, list[BatchResult]] = {}
+    for result in results:
+        if result.runs:
+            parts.setdefault(str(result.part), []).append(result)
+    return tuple(
+        SampledPart(name, sum(r.runs for r in own), sum(r.recoveries for r in own), sum(r.requests for r in own))
+        for name, own in parts.items()
+    )
+
+
+def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
+    suspicions: Counter[SuspicionStage] = sum((result.suspicions for result in results), Counter())
+    return KitSearch(
+        tapes=sum(result.played_tapes for result in results),
+        steps=sum(result.played_steps for result in results),
+        suspicions=suspicions["raised"] - suspicions["only slow"],
+        confirmed=suspicions["confirmed"],
+        dismissed=suspicions["dismissed"],
+        unjudged=suspicions["unjudged"],
+    )
+
+
+def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
+    unsupported = {do: reason for result in suite.results for do, reason in result.unsupported.items()}
+    unseen = find_unseen_inputs(inputs, suite.capabilities, unsupported)
+    # The self-check chooses no random inputs.
+    return tuple(input for input in unseen if inputs or input.reason in ("not declared", "unsupported"))
+
+
+def idle_duties(suite: AdapterSuite, counts: DutyCounts) -> tuple[str, ...]:
+    if not any(result.runs for result in suite.results):
+        return ()
+    promises = {promise for result in suite.results for promise in result.promises}
+    due = {name for name, is_promised, _ in counts if is_promised}
+    return tuple(name for name in DUTIES if name in promises - due)
+
+
+def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Sequence[str]) -> Iterator[str]:
+    """Yield the reasons why the verdict is inconclusive even if no violation was found."""
+    if suite.early_end:
+        yield suite.early_end
+    yield from errors
+    yield from unreplayable_findings(suite)
+    yield from doubts_about_play(suite, judgement.played)
+    # After one failure, most other questions cannot be asked.
+    for each in [each for each in judgement.questions if each.answer == "no"] or judgement.questions:
+        if each.answer in ("no", "not_asked"):
+            yield f'the adapter did not pass the self-check question "{each.question}"'
+    runs = sum(result.runs for result in suite.results)
+    if 2 * abandoned_runs(suite) > runs and all(deviation.is_allowed for deviation in judgement.deviations):
+        yield f"{abandoned_runs(suite):,} of {counted(runs, 'run')} could not be checked to the end"
+    for result in suite.results:
+        yield from lacking_requests(result.unsupported)
+    if sampled_steps(suite.results) >= ENOUGH_STEPS:
+        ignored = (name for name in never_happened(suite) if name != WRITES_FAILED)
+        yield from (f"{name}: 0 in all runs, although the adapter accepts the requests" for name in ignored)
+    tapes = [result for result in suite.results if isinstance(result.part, TapePart)]
+    refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
+    if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):
+        yield f"random tapes: {refusals[0]}"
+    is_tested = any(result.runs and not result.left_out for result in suite.results)
+    if not is_tested and suite.plan.methods != ("self-check",):
+        yield next(
+            (f"{result.part}: {result.left_out}" for result in suite.results if result.left_out),
+            "the adapter cannot run any part of the suite",
+        )
+    elif not suite.early_end:
+        yield from unrun_methods(suite)
+
+
+def unreplayable_findings(suite: AdapterSuite) -> Iterator[str]:
+    for old in suite.earlier:
+        if old.problem:
+            advice = "delete its file earlier-*.json if it no longer applies"
+            yield f"a finding of {old.saved.rule} in {old.path.parent} cannot be replayed: {old.problem}; {advice}"
+
+
+def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
+    yield from (doubt for result in suite.results for doubt in result.doubts.values())
+    if played.tapes and not played.steps:
+        yield f"the adapter played {counted(played.tapes, 'tape')} without a single step"
+
+
+def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
+    """Yield a reason for an inconclusive verdict for each method that --only selected, but that ran no tests.
+
+    Without --only, the suite runs whatever the adapter supports, so a method that did not run is merely a gap.
+    """
+    plan = suite.plan
+    if set(plan.methods) == set(METHODS):
+        return
+    ran = {method_of(result.part) for result in suite.results if result.runs}
+    for method in plan.methods:
+        if method not in (*ran, "self-check"):
+            yield f"--only {method} tested nothing, because none of its tests suits this adapter and cluster size"
+
+
+def method_of(part: SuitePart) -> Method | None:
+    if isinstance(part, TapePart):
+        return "ticks" if part.setup.options.ticks else "random"
+    return "scripts" if isinstance(part, ScriptPart | ProbePart) else None
+
+
+def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
+    for do in recovery.NEEDED_REQUESTS:
+        if do in unsupported:
+            yield f"the adapter does not support {do}, which every cluster needs"
+
+
+def sampled_steps(results: Sequence[BatchResult]) -> int:
+    """Count the judged steps of random runs, skipping batches whose clusters all had fewer than three servers."""
+    tapes = (result for result in results if isinstance(result.part, TapePart))
+    return sum(result.steps for result in tapes if max(result.cluster_sizes, default=0) >= 3)
+
+
+def never_happened(suite: AdapterSuite) -> list[str]:
+    """Return the activities that occurred in no run, although the adapter accepts the requests that cause them."""
+    refused = {do for result in suite.results for do in result.unsupported}
+    undeclared = set(NEEDED_REQUESTS.values()) - BASIC_REQUESTS - suite.capabilities.can
+    lacking = {*undeclared, *refused, *(["restart"] if "crash" in refused else [])}
+    happened = {name for result in suite.results for name in +result.statistics}
+    return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in happened]
+
+
+def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
+    yield from left_out_by_options(suite)
+    can = suite.capabilities.can
+    if "applied" not in can:
+        yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
+    yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
+    for result in suite.results:
+        yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
+        for (members, spares), reason in sorted(result.refused_sizes.items()):
+            yield SkippedPart(f"runs with {ClusterSetup().resized(members, spares)}", reason)
+        if result.left_out or result.error:
+            yield SkippedPart(f"{'the rest of ' if result.runs else ''}{result.part}", result.left_out or result.error)
+    if any(isinstance(result.part, TapePart) for result in suite.results) and (missing := never_happened(suite)):
+        yield SkippedPart("events that never happened", ", ".join(missing))
+    yield ALWAYS_LEFT_OUT
+
+
+def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
+    plan = suite.plan
+    if suite.early_end:
+        yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
+    if skipped := [method for method in METHODS if method not in plan.methods]:
+        yield SkippedPart(f"the test phases that --only skipped ({listed(skipped)})")
+    if plan.servers is not None:
+        yield SkippedPart(f"clusters that do not begin with {counted(plan.servers, 'server')}")

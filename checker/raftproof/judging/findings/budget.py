@@ -1,0 +1,30 @@
+"""The limits and progress reports of a test suite."""
+
+from typing import NamedTuple
+
+from raftproof.common.errors import UsageError
+
+MAX_EFFORT = 1_000
+
+OUT_OF_TIME = "the time limit was reached"
+
+
+class SuiteProgress(NamedTuple):
+    """A line about a running suite. `is_news`: it announces a finding, and should not be dropped."""
+
+    text: str
+    is_news: bool = False
+
+
+class LimitReachedError(Exception):
+    """Stops a shrinker that has spent its budget. The shrinker then returns the simplest schedule so far."""
+
+
+def require_valid_budget(effort: float, seed: int, max_seconds: float | None) -> None:
+    """Raise UsageError if an argument that all suites share is out of range."""
+    if not 0 < effort <= MAX_EFFORT:
+        raise UsageError(f"invalid effort {effort}: expected more than 0, and at most {MAX_EFFORT:,}")
+    if not 0 <= seed < 2**63:
+        raise UsageError(f"invalid seed {seed}: expected 0 to {2**63 - 1}")
+    if max_seconds is not None and not 0 <= max_seconds < float("inf"):
+        raise UsageError(f"invalid max_seconds {max_seconds}: expected at least 0")

@@ -1,0 +1,80 @@
+"""Determine which deviations from the specification can cause each property to be violated.
+
+The safety proof has layers, and a property depends only on the guards of its own layer and of the layers below it.
+Elections come first. Log Matching relies on elections, and the safety of committed entries relies on both. Reads
+rely on all of these, and nothing relies on reads.
+"""
+
+from enum import IntEnum
+from typing import NamedTuple
+
+from raftproof.judging.judgement import Deviation
+from raftspec import properties
+
+
+class ProofLayer(IntEnum):
+    """A part of the safety argument (section 5.4.3)."""
+
+    ELECTIONS = 0
+    LOGS = 1
+    COMMITS = 2
+    READS = 3
+
+
+LAYER_OF_PROPERTY = {
+    properties.ELECTION_SAFETY.name: ProofLayer.ELECTIONS,
+    properties.ONE_VOTE_PER_TERM.name: ProofLayer.ELECTIONS,
+    properties.TERMS_NEVER_GO_BACK.name: ProofLayer.ELECTIONS,
+    properties.LOG_MATCHING.name: ProofLayer.LOGS,
+    properties.LEADER_APPEND_ONLY.name: ProofLayer.LOGS,
+    properties.LINEARIZABLE_READS.name: ProofLayer.READS,
+}
+"""All other properties are in the layer of commits."""
+
+LAYER_OF_ACTION = {
+    **dict.fromkeys(
+        ("ClientRequest", "AppendEntries", "HandleAppendEntries", "RefuseAppendEntries", "Leader Append-Only"),
+        ProofLayer.LOGS,
+    ),
+    **dict.fromkeys(
+        ("AdvanceCommitIndex", "HandleAcknowledgement", "AcknowledgeCommitted", "TellCommitted", "LearnCommitted"),
+        ProofLayer.COMMITS,
+    ),
+    "ConfirmRead": ProofLayer.READS,
+}
+"""Any property may depend on the other actions."""
+
+LAYER_OF_GUARD = {
+    **dict.fromkeys(("Restart.log", "longer-log-after-restart", "log-changes-without-entries"), ProofLayer.LOGS),
+    **dict.fromkeys(
+        (
+            "no-up-to-date-check",
+            "show-another-log",
+            "claim-more-as-committed",
+            "acknowledge-unmatched-entries",
+            "acknowledge-before-the-write",
+            "count-pending-entries",
+            "know-more-after-restart",
+            "HandleAppendEntries.commit-index",
+            "Restart.commit-index",
+        ),
+        ProofLayer.COMMITS,
+    ),
+}
+"""The guards that are in another layer than their action."""
+
+
+class DeviatingStep(NamedTuple):
+    """A deviation, and the number of its step in a reproduction, from 1. The start has the number 0."""
+
+    step: int
+    deviation: Deviation
+
+
+def may_affect(deviation: Deviation, rule: str) -> bool:
+    """Return whether a deviation can matter for a violated property or guard. Answering a read changes no state."""
+    return layer_of(deviation) is not ProofLayer.READS or rule in (properties.LINEARIZABLE_READS.name, deviation.guard)
+
+
+def layer_of(deviation: Deviation) -> ProofLayer:
+    return LAYER_OF_GUARD.get(deviation.guard, LAYER_OF_ACTION.get(deviation.first.rule, ProofLayer.ELECTIONS))

@@ -1,0 +1,103 @@
+"""A judgement with a list of findings, extended by the adapter judge, the threads judge and the course test runner."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Generic, NamedTuple
+
+from raftproof.common.wording import counted, listed, printable
+from raftproof.judging.findings.merging import Finding, R
+from raftproof.judging.findings.symptoms import FaultClass
+from raftproof.judging.judgement import Judgement, with_gaps
+
+FINDING_NOUNS: Mapping[FaultClass, str] = {
+    "safety": "safety violation",
+    "panic": "failure",
+    "standstill": "liveness violation",
+    "adapter": "adapter fault",
+    "deviation": "deviation",
+}
+
+REST_OF_THE_SUITE = "the rest of the suite"
+"""The name of the part that is skipped if a suite ends early."""
+
+
+class SkippedPart(NamedTuple):
+    """Something that a judge did not test. `detail` usually gives the reason."""
+
+    name: str
+    detail: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}: {self.detail}" if self.detail else self.name
+
+
+@dataclass(frozen=True)
+class SuiteJudgement(Judgement, Generic[R]):
+    """The result of a test suite. `violation` comes from the first finding, and `str()` tells the story of each.
+
+    Attributes:
+        findings: One finding per root cause, the most severe first.
+        skipped: The features and test methods that were not tested, each with the reason.
+        statistics: How often servers were elected, restarted and so on.
+        cluster_sizes: The numbers of servers with which the scripts and the random runs started.
+        minor_gaps: The gaps that the first line of a brief report need not name, because its body does.
+    """
+
+    findings: tuple[Finding[R], ...] = ()
+    skipped: tuple[SkippedPart, ...] = ()
+    statistics: Mapping[str, int] = field(default_factory=dict)
+    cluster_sizes: frozenset[int] = frozenset()
+    minor_gaps: frozenset[str] = frozenset()
+
+    @property
+    def left_out(self) -> tuple[str, ...]:
+        """Descriptions of the tests that were skipped, as they appear in the report."""
+        return tuple(map(str, self.skipped))
+
+    @property
+    def summary(self) -> str:
+        """The reason for the verdict."""
+        kinds = Counter(finding.kind for finding in self.findings)
+        new, known = ("new ", f"; {self.baseline_summary}") if self.baseline_summary else ("", "")
+        found = (
+            listed([counted(kinds[kind], new + noun) for kind, noun in FINDING_NOUNS.items() if kinds[kind]]) + known
+        )
+        unsafe = ", ".join(self._accepted_unsafe_guards)
+        gaps = [f"unsafe deviations are accepted: {unsafe}", *self.gaps] if unsafe else self.gaps
+        return {
+            "reject": found,
+            "deviates": with_gaps(f"{found}; no property is violated in {counted(self.checked, 'step')}", self.gaps),
+            "inconclusive": self.inconclusive_reason,
+            "vacuous": "a situation that should occur never did",
+        }.get(self.verdict, with_gaps(self._claim if known else "no problems found", gaps))
+
+    @property
+    def baseline_summary(self) -> str:
+        """The number of known findings, such as "2 known, 1 fixed", or "" if no baseline lists any."""
+        return ""
+
+    @property
+    def _accepted_unsafe_guards(self) -> list[str]:
+        return [deviation.guard for deviation in self.unsafe]
+
+    @property
+    def _claim(self) -> str:
+        return f"no new finding; {self.baseline_summary}" if self.baseline_summary else super()._claim
+
+    def __str__(self) -> str:
+        overview = super().__str__()
+        stories = "" if self.is_accepted else self._stories()
+        return f"{overview}\n\n{stories}\n\n{printable(self.headline)}" if stories else overview
+
+    def _stories(self) -> str:
+        """Return the steps that lead to each finding, and the details of an open condition, if the judge has them."""
+        return ""
+
+    def _lines(self) -> Iterator[str]:
+        yield self.headline
+        yield from self.further_condition_lines()
+        for number, finding in enumerate(self.findings, 1):
+            # The title of a liveness violation would repeat the beginning of its reason.
+            title = FINDING_NOUNS[finding.kind] if finding.kind == "standstill" else finding.title
+            yield f"  {number}. {title}: {finding.main.violation.reason}"

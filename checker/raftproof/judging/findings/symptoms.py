@@ -1,0 +1,89 @@
+"""Symptoms describe what went wrong in a run. Two runs that fail in the same way have equal symptoms."""
+
+import re
+from typing import Literal, NamedTuple
+
+from raftproof.common.wording import printable
+from raftproof.oracle.steps import Role
+
+FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
+"""In the order of a report. The first three reject an implementation."""
+
+VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
+
+REPLAY = "the replay"
+"""The `found_by` of a schedule that the user has given."""
+
+VALID_RESPONSES = "Valid Responses"
+TIMELY_RESPONSES = "Timely Responses"
+"""The two rules of the protocol. A violation says nothing about the safety of the implementation."""
+
+MAX_ERROR_CHARACTERS = 2_000
+
+NUMBER = r"(0x|@)[0-9a-f]+|\b[0-9a-f-]*\d[0-9a-f-]*\b|\d+"
+"""Also an address, a hash or a UUID."""
+
+OPENING_BRACKETS = ("(", "[", "{")
+CLOSING_BRACKETS = (")", "]", "}")
+
+MessageTerm = Literal["older", "same", "newer", "none"]
+
+
+class DeviationKind(NamedTuple):
+    """A false guard, and the step in which it is false."""
+
+    guard: str
+    role: Role
+    """The role of the server before the step."""
+    input: str
+    """The request, or the type of the delivered message."""
+    message_term: MessageTerm
+    """The term of that message, compared with the term of the server."""
+
+    @property
+    def place(self) -> str:
+        of_term = {"none": "", "same": " of its term", "older": " of an older term", "newer": " of a newer term"}
+        return f"a {self.role} at {self.input}{of_term[self.message_term]}"
+
+
+class Symptom(NamedTuple):
+    """The part of a fault that shrinking must keep."""
+
+    kind: FaultClass
+    rule: str
+    """The violated property, or the false guard."""
+    detail: str = ""
+    """The unmet goal of a standstill, or the text of a panic without its numbers."""
+    deviation: DeviationKind | None = None
+
+    @property
+    def broad(self) -> "Symptom":
+        """The symptom in any kind of step."""
+        return self._replace(deviation=None)
+
+    def __str__(self) -> str:
+        """The name of the symptom in a baseline, such as "Availability: election"."""
+        return printable(f"{self.rule}: {' '.join(self.detail.split())}") if self.detail else self.rule
+
+
+def without_values(text: str) -> str:
+    """Return the first line of an error without what differs between runs: numbers, lists and records."""
+    parts = [""]
+    depth = 0
+    for character in text.partition("\n")[0][:MAX_ERROR_CHARACTERS]:
+        if character in OPENING_BRACKETS and not depth:
+            parts.append("")
+        parts[-1] += character
+        depth = max(0, depth + (character in OPENING_BRACKETS) - (character in CLOSING_BRACKETS))
+        if character in CLOSING_BRACKETS and not depth:
+            parts.append("")
+    return re.sub(NUMBER, "", "".join(part for part in parts if not is_bracketed_value(part)))
+
+
+def is_bracketed_value(text: str) -> bool:
+    """Return whether a text is a list or a record, rather than the condition of an assertion or a quoted message."""
+    if not (text.startswith(OPENING_BRACKETS) and text.endswith(CLOSING_BRACKETS)):
+        return False
+    is_record = not text.startswith("(") or re.search(r"\w=\w", text) is not None
+    has_message = re.search(r'"\w+ \w', text) is not None
+    return not any(map(str.isalpha, text)) or (is_record and not has_message and any(map(str.isdigit, text)))

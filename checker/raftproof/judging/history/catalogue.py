@@ -1,0 +1,117 @@
+"""The catalogue of history formats, and of the models against which histories are checked."""
+
+import re
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import dataclass
+
+from raftproof.common.errors import known_name
+from raftproof.common.lines import Lines
+from raftproof.common.saved_files import FileKind, parse_signature, wrong_kind
+from raftproof.common.wording import find_name
+from raftproof.judging.history.events import ClientEvent, ClientHistory
+from raftproof.judging.history.formats import jepsen, robustness
+from raftproof.judging.history.formats.edn import edn_value
+from raftproof.judging.history.formats.json_lines import json_text, json_value, read_json_history
+from raftproof.judging.history.models import workloads
+from raftproof.judging.history.models.base import KeyValue, Model, Register
+from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.models.transactions import ListAppend, MultiRegister, ReadWriteRegister
+from raftproof.judging.history.values import text_of
+
+
+@dataclass(frozen=True)
+class HistoryFormat:
+    """A format: its title, its reader and its default model. The reader may also add facts to the history.
+
+    `value` parses a single value, and raises ValueError if it is invalid; `text` writes one.
+    """
+
+    title: str
+    read: Callable[[Lines, ClientHistory], Iterator[ClientEvent]]
+    model: str
+    value: Callable[[str], Hashable] = edn_value
+    text: Callable[[Hashable], str] = text_of
+
+
+FORMATS: dict[str, HistoryFormat] = {
+    "jepsen": HistoryFormat("Jepsen's older log of a single register", jepsen.read_register_log, "register"),
+    "porcupine": HistoryFormat("key-value log of Porcupine's test data", jepsen.read_key_value_log, "keyvalue"),
+    "edn": HistoryFormat("history.edn of Jepsen, Maelstrom or Knossos", jepsen.read_edn_history, "register"),
+    "text": HistoryFormat("history.txt or jepsen.log", jepsen.read_text_history, "register"),
+    "jepsen-json": HistoryFormat("Jepsen's events in JSON", jepsen.read_jepsen_json, "register", json_value, json_text),
+    "json": HistoryFormat(
+        "JSON lines, see `raftproof docs reference/histories`", read_json_history, "etcd", json_value, json_text
+    ),
+    "etcd-robustness": HistoryFormat(
+        "a report folder from etcd's robustness tests", robustness.refuse_one_file, "etcd", json_value, json_text
+    ),
+}
+
+MODELS: dict[str, Callable[[str], Model]] = {
+    "register": lambda form: Register(),
+    "keyvalue": lambda form: KeyValue("" if form == "porcupine" else None),
+    "etcd": lambda form: Etcd(),
+    "multi-register": lambda form: MultiRegister(),
+    "mutex": lambda form: workloads.Mutex(),
+    "counter": lambda form: workloads.Counter(0),
+    "queue": lambda form: workloads.Queue(()),
+    "set": lambda form: workloads.GrowingSet(frozenset()),
+    "bank": lambda form: workloads.Bank(None),
+    "overdraft-bank": lambda form: workloads.OverdraftBank(None),
+    "list-append": lambda form: ListAppend(),
+    "rw-register": lambda form: ReadWriteRegister(),
+}
+"""The models by name; a model may depend on the format. To add a model, write a `Model` and add a row here."""
+
+ALIASES = {
+    "cas-register": "register",
+    "lin-kv": "register",
+    "fifo-queue": "queue",
+    "set-full": "set",
+    "g-set": "set",
+    "txn-list-append": "list-append",
+    "txn-rw-register": "rw-register",
+}
+"""Other names of the models in Jepsen, Knossos and Maelstrom."""
+
+UNSUPPORTED_WORKLOADS = {
+    "echo": {"echo"},
+    "unique-ids": {"generate"},
+    "broadcast": {"broadcast", "read"},
+    "kafka": {"send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions", "txn"},
+}
+"""The functions of Maelstrom's workloads that have no model here, so that an error can name the workload."""
+
+
+def resolve_names(form: str | None, model: str | Model | None) -> tuple[str | None, str | Model | None]:
+    """Return a format and a model with their names spelled as in the catalogue. Raises UsageError."""
+    if form is not None:
+        form = known_name("format", form, FORMATS)
+    if isinstance(model, str):
+        model = find_name(model, ALIASES) or known_name("model", model, MODELS)
+    return form, model
+
+
+def require_no_trace(lines: Lines) -> None:
+    """Raise FormatError if the first line is that of a trace, which is easily mistaken for a history."""
+    kind = parse_signature(lines.peek()).file_kind
+    if kind is FileKind.TRACE or kind is FileKind.ETCD_TRACE:
+        raise wrong_kind(lines.name, kind, FileKind.HISTORY.description)
+
+
+def format_of(lines: Lines) -> str:
+    """Return the format that the first line shows."""
+    line = lines.peek().strip()
+    if jepsen.REGISTER_LINE.fullmatch(line):
+        return "jepsen"
+    if jepsen.PORCUPINE_LINE.fullmatch(line):
+        return "porcupine"
+    if re.match(r'\{"(ClientId|Request)"', line) or (
+        line == "{" and lines.name.endswith(("operations.json", "watch.json"))
+    ):
+        return "etcd-robustness"
+    if re.match(r'\[?\s*\{\s*"', line):
+        return "jepsen-json" if line[0] == "[" or re.match(r'\{[^{]*"index"\s*:', line) else "json"
+    if line in ("[", "{", "{}") and ".json" in lines.name:
+        return "jepsen-json"
+    return "edn" if line[:1] in "[({#;" else "text"

@@ -1,0 +1,343 @@
+"""The text of a history report: the violation, and the details shown below it."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from raftproof.common.wording import counted
+from raftproof.judging.history.events import (
+    ClientCall,
+)
+from raftproof.judging.history.explanation import (
+    HistoryExplanation,
+)
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, Model, SingleValueModel
+from raftproof.judging.history.parts import HistoryPart
+from raftproof.judging.history.result import HistoryJudgement, PartVerdict
+from raftproof.judging.history.values import distinct, short_text, text_of
+from raftproof.judging.judgement import Details, Violation, titled
+
+MAX_STATES = 5
+MAX_KEYS = 5
+MAX_OPERATIONS = 20
+"""Maximum lengths of the lists in a report."""
+
+NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
+
+NO_ORDER = "no operation order consistent with real time explains this result"
+
+
+def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
+    """Return the violation of a history that has no linearization."""
+    call = explanation.call
+    keys = keys_text(explanation.part)
+    place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
+    reason = describe_stale_read(explanation, model) or NO_ORDER
+    states = [model.show(state) for state in explanation.found.states(model)]
+    if len(states) > MAX_STATES:
+        states = [*states[:MAX_STATES], "another value"]
+    return Violation(
+        where=f"{place}: impossible {call.operation}",
+        event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",
+        rule="linearizability",
+        reason=f"{reason}; {advice}" if advice else reason,
+        before={"state": " or ".join(states)},
+        after={"result": "done" if call.is_silent else short_text(call.result)},
+    )
+
+
+def describe_stale_read(explanation: HistoryExplanation, model: Model) -> str:
+    """Describe a read whose value was certainly overwritten before the read began. Return "" for other violations."""
+    read = explanation.call
+    if not isinstance(model, SingleValueModel) or read.operation.function != model.reads:
+        return ""
+    writes: list[tuple[ClientCall, Any]] = []
+    for call in explanation.part.calls:
+        function = call.operation.function
+        value: Any = call.operation.value
+        if function not in (model.reads, "write", "put", "cas"):  # an append or a delete may also produce the value
+            return ""
+        if call.operation.key != read.operation.key or call.invoked > read.end:
+            continue
+        if function in ("write", "put"):
+            writes.append((call, value))
+        elif function == "cas" and (call.result is True or call.completed is None):
+            writes.append((call, value[1]))
+    sources = [call for call, value in writes if distinct(value) == distinct(read.result)]
+    earlier = [(call, value) for call, value in writes if call.completed is not None and call.end < read.invoked]
+    if not sources or not earlier:
+        return ""
+    latest, value = max(earlier, key=lambda write: write[0].invoked)
+    if any(source.completed is None or source.end > latest.invoked for source in sources):
+        return ""
+    return f"stale read: {short_text(read.result)} had been overwritten by {short_text(value)}"
+
+
+def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
+    call = anomaly.last_call
+    where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
+    rule = "linearizability" if consistency == LINEARIZABLE else consistency
+    return Violation(where, call_line(call), anomaly.rule or rule, anomaly.reason)
+
+
+def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ...]:
+    """Return the open condition of a search that has stopped at a limit, or nothing if all parts are decided."""
+    inconclusive = [each for each in judged if each.found.linearizable is None]
+    if not inconclusive:
+        return ()
+    first = inconclusive[0]
+    reason = f"stopped at {first.found.inconclusive_reason}"
+    if keys_text(first.part):
+        reason += f" at {keys_text(first.part)}"
+    if len(inconclusive) > 1:
+        reason += f", {len(inconclusive)} of {len(judged)} keys are inconclusive"
+    if INVARIANTS in model.consistencies:
+        reason += "; the invariants hold (--consistency invariants)"
+    return (reason,)
+
+
+def keys_text(part: HistoryPart) -> str:
+    """Return the names of a part's keys; "" for a store without keys, or all of them."""
+    if part.keys in ((), (None,)):
+        return ""
+    names = [text_of(key) for key in part.keys[:MAX_KEYS]]
+    if len(part.keys) > MAX_KEYS:
+        names.append("...")
+    noun = "key" if len(part.keys) == 1 else "keys"
+    return f"{noun} {', '.join(names)}"
+
+
+@dataclass(frozen=True)
+class AnomalyDetails:
+    """The operations of an anomaly, and the cycles of dependencies between them."""
+
+    operations: tuple[str, ...]
+    dependencies: tuple[str, ...]
+
+    def lines(self) -> Iterator[str]:
+        yield from titled("Operations involved in the anomaly", self.operations)
+        if self.dependencies:
+            yield from titled("Dependencies", self.dependencies)
+
+
+@dataclass(frozen=True)
+class ContradictionDetails:
+    """The evidence that a history has no linearization.
+
+    Attributes:
+        is_first: Whether no earlier event is impossible. False if a limit was reached before that was known.
+        configurations: How many the search has tried; None if no search was needed.
+        outcomes: The outcomes that contradict each other.
+        is_minimal: Whether it is known that none of them can be left out.
+        longest_order_length: The number of operations in the longest order that was found.
+        longest_order: The last of these operations.
+    """
+
+    is_first: bool
+    configurations: int | None
+    outcomes: tuple[str, ...]
+    is_minimal: bool
+    longest_order_length: int
+    longest_order: tuple[str, ...]
+
+    def lines(self) -> Iterator[str]:
+        """Yield the counterexample."""
+        if not self.is_first:
+            yield "An earlier event may already be impossible: the search for the first one stopped at its limit."
+        if self.outcomes:
+            title = "Minimal counterexample" if self.is_minimal else "Counterexample"
+            yield from titled(f"{title} (these outcomes contradict each other)", self.outcomes)
+            if not self.is_minimal:
+                yield f"The counterexample may not be minimal: {NOT_MINIMAL}."
+
+    def search_lines(self) -> Iterator[str]:
+        """Yield how far the search for a linearization got."""
+        if self.is_first:
+            tried = "the writes and their reads cannot be ordered"
+            if self.configurations is not None:
+                tried = f"no valid order exists ({counted(self.configurations, 'state')} searched)"
+            yield f"The history is linearizable before the rejected event. With that event, {tried}."
+        earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
+        title = f"Longest valid order before the rejected event ({counted(self.longest_order_length, 'operation')})"
+        yield from titled(title, [*earlier, *self.longest_order])
+
+
+@dataclass(frozen=True)
+class HistoryDetails(Details):
+    """The evidence for a violation, and statistics about the history.
+
+    Attributes:
+        anomaly: The evidence if an invariant or an isolation level is violated.
+        contradiction: The evidence if there is no linearization.
+        operations: The number of all operations.
+        succeeded: The operations that were neither refused nor failed nor timed out.
+        keys: The number of keys that were searched.
+        judged_together: Why the keys could not be judged apart; "" if they could.
+        groups: The number of groups of keys that were searched separately.
+        largest_group: The number of operations in the largest of them.
+        inconclusive_groups: The groups whose search has reached a limit.
+        configurations: Those of all searches together.
+        unknown: The operations whose outcome is unknown.
+        unfinished: The operations with an unknown outcome that never completed.
+        failed: The operations that had no effect.
+        refused: The operations that failed for a reason that shows the state.
+        stale_reads: The reads that may return any earlier state.
+        watches: The number of watches.
+        watch_events: The events that all watches together received.
+        other_lines: The lines of a log that are not events of clients.
+        other_processes: The events of each process that is not a client.
+    """
+
+    anomaly: AnomalyDetails | None
+    contradiction: ContradictionDetails | None
+    operations: int
+    succeeded: int
+    keys: int
+    judged_together: str
+    groups: int
+    largest_group: int
+    inconclusive_groups: int
+    configurations: int
+    unknown: int
+    unfinished: int
+    failed: int
+    refused: int
+    stale_reads: int
+    watches: int
+    watch_events: int
+    other_lines: int
+    other_processes: Mapping[str, int]
+
+    def evidence(self) -> Iterator[str]:
+        if self.anomaly:
+            yield from self.anomaly.lines()
+        if self.contradiction:
+            yield from self.contradiction.lines()
+
+    def overview(self) -> Iterator[str]:
+        keys = f" on {counted(self.keys, 'key')}" if self.keys else ""
+        counts = {
+            "succeeded": self.succeeded,
+            "refused": self.refused,
+            "failed": self.failed,
+            "with unknown outcome": self.unknown,
+            "allowed to be stale": self.stale_reads,
+        }
+        outcomes = ", ".join(f"{count:,} {outcome}" for outcome, count in counts.items() if count)
+        yield f"History: {counted(self.operations, 'operation')}" + (f" ({outcomes})" if outcomes else "") + keys
+
+    def lines(self) -> Iterator[str]:
+        if self.contradiction:
+            yield from self.contradiction.search_lines()
+        yield f"Operations: {self.operations}"
+        if self.keys:
+            yield f"Keys: {self.keys}"
+        if self.judged_together:
+            yield f"All keys were checked together: {self.judged_together}"
+        elif self.groups > 1:
+            largest = counted(self.largest_group, "operation")
+            yield f"Checked separately: {self.groups} groups of keys, with at most {largest} each"
+        unfinished = f", {self.unfinished} of which never completed" if self.unfinished else ""
+        yield f"Unknown outcome: {self.unknown}{unfinished}"
+        yield f"Failed (no effect): {self.failed}"
+        unless_zero = {
+            "Refused operations that were checked, because they reveal the state": self.refused,
+            "Reads that may return any earlier state": self.stale_reads,
+            "Watches": self.watches,
+            "Watch events": self.watch_events,
+            "Lines that are not client events": self.other_lines,
+            **{f"Events of {name}, which is not a client": count for name, count in self.other_processes.items()},
+            "Keys that are inconclusive": self.inconclusive_groups if self.contradiction else 0,
+        }
+        yield from (f"{title}: {count}" for title, count in unless_zero.items() if count)
+        if self.groups:
+            yield f"Configurations searched: {self.configurations}"
+
+
+def details(judgement: HistoryJudgement) -> HistoryDetails:
+    history = judgement.history
+    anomaly = judgement.anomaly
+    parts = judgement.parts
+    return HistoryDetails(
+        anomaly=AnomalyDetails(anomaly_lines(anomaly), tuple(cycle_lines(anomaly))) if anomaly else None,
+        contradiction=contradiction_details(judgement.explanation) if judgement.explanation else None,
+        operations=history.count(history.calls) + len(history.failed),
+        succeeded=history.succeeded.total(),
+        keys=len({key for part, _ in parts for key in part.keys} - {None}),
+        judged_together=judgement.model.together,
+        groups=len(parts),
+        largest_group=max((len(part.calls) for part, _ in parts), default=0),
+        inconclusive_groups=sum(found.linearizable is None for _, found in parts),
+        configurations=sum(found.configurations for _, found in parts),
+        unknown=sum(call.completed is None for call in history.calls),
+        unfinished=history.unfinished,
+        failed=len(history.failed),
+        refused=history.refused,
+        stale_reads=sum(call.is_stale for call in history.calls),
+        watches=len(history.watches),
+        watch_events=sum(len(watch.events) for watch in history.watches),
+        other_lines=history.other_lines,
+        other_processes=dict(history.other_processes),
+    )
+
+
+def contradiction_details(explanation: HistoryExplanation) -> ContradictionDetails:
+    found = explanation.found
+    return ContradictionDetails(
+        is_first=explanation.is_first,
+        configurations=found.configurations if found.is_searched else None,
+        outcomes=needed_lines(explanation),
+        is_minimal=explanation.is_minimal,
+        longest_order_length=len(found.order),
+        longest_order=tuple(call_line(call) for call in found.order[-MAX_OPERATIONS:]),
+    )
+
+
+def needed_lines(explanation: HistoryExplanation) -> tuple[str, ...]:
+    """Return the lines of a contradiction. Of a large one, the end says most: it has the impossible operation."""
+    total = len(explanation.needed)
+    if total <= MAX_OPERATIONS:
+        return call_lines(explanation.needed)
+    *others, impossible = explanation.nearest(MAX_OPERATIONS)
+    return (
+        f"({total:,} operations; only the impossible one and the {len(others)} nearest to it are listed)",
+        *map(call_line, others),
+        f"{call_line(impossible)}, which is impossible",
+    )
+
+
+def transaction_names(anomaly: Anomaly) -> dict[ClientCall, str]:
+    """Name the transactions T1, T2, ... in the order of their invocations. Their lines need not be unique."""
+    in_order = sorted(anomaly.calls, key=lambda call: call.invoked)
+    return {call: f"T{number}" for number, call in enumerate(in_order, 1)}
+
+
+def anomaly_lines(anomaly: Anomaly) -> tuple[str, ...]:
+    """Return the operations of an anomaly; for cycles all of them, because the dependencies refer to their names."""
+    if not anomaly.cycles:
+        return call_lines(anomaly.calls)
+    return tuple(f"{name} = {call_line(call)}" for call, name in transaction_names(anomaly).items())
+
+
+def cycle_lines(anomaly: Anomaly) -> Iterator[str]:
+    names = transaction_names(anomaly)
+    for number, cycle in enumerate(anomaly.cycles):
+        if len(anomaly.cycles) > 1:
+            yield f"{'or' if number else 'either'} {cycle.name}:"
+        for edge in cycle.edges:
+            yield edge.in_words(names[edge.earlier], names[edge.later])
+    if anomaly.has_more_cycles:
+        yield "..."
+
+
+def call_lines(calls: Sequence[ClientCall]) -> tuple[str, ...]:
+    earliest = sorted(calls, key=lambda call: call.invoked)[:MAX_OPERATIONS]
+    lines = [call_line(call) for call in earliest]
+    if len(calls) > MAX_OPERATIONS:
+        lines.append("...")
+    return tuple(lines)
+
+
+def call_line(call: ClientCall) -> str:
+    return f"{call} ({call.lines})"

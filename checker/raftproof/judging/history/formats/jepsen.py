@@ -1,0 +1,481 @@
+"""The formats of Jepsen, Knossos and Porcupine.
+
+The register logs that Jepsen printed:
+
+    INFO  jepsen.util - 3 <tab> :invoke <tab> :cas <tab> [1 4]
+
+`:fail :cas` means that the register did not have the old value. A read that timed out has no result.
+
+The key-value logs in Porcupine's test data, with get, put and append; an unwritten key has the empty string:
+
+    {:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}
+
+Histories in EDN: one vector of maps, or just the maps, with :process, :type, :f, :value, and maybe :key and :time. The
+values of independent keys are pairs [key value] (jepsen.independent). `:fail` only means that the operation had no
+effect; a compare-and-set found another value only if its :error says so. Events whose process is not a number, such as
+the nemesis, are not from clients. The same events may be written as JSON, or as the lines of history.txt and
+jepsen.log.
+"""
+
+import json
+import re
+from collections import deque
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from decimal import Decimal
+from fractions import Fraction
+from typing import Any, NamedTuple
+
+from raftproof.common.lines import INVALID_BYTE, Lines
+from raftproof.common.wording import counted, listed
+from raftproof.judging.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
+from raftproof.judging.history.formats.edn import EdnReader, PlainMap, edn_value
+from raftproof.judging.history.formats.unknown_fields import UnknownFields
+from raftproof.judging.history.refusals import refusal_of
+from raftproof.judging.history.values import (
+    Name,
+    json_object,
+    name_of,
+    number_of,
+    same,
+    short_text,
+    text_of,
+    to_hashable,
+)
+from raftproof.judging.judgement import Doubt
+
+REGISTER_LINE = re.compile(
+    r"INFO\s+jepsen\.util\s+-\s+(\d{1,18})\s+:(invoke|ok|fail|info)\s+:(read|write|cas)\s+(.*\S)\s*"
+)
+VALUE = re.compile(r"nil|-?\d{1,18}")
+PAIR = re.compile(r"\[(-?\d{1,18}) (-?\d{1,18})\]")
+TIMED_OUT = ":timed-out"
+WITHOUT_OUTCOME = {("info", "write"), ("info", "cas"), ("info", "read"), ("fail", "read")}
+
+TEXT_LINE = re.compile(r"(?:.*? jepsen\.[\w.-]+:? (?:- )?)?((?:\d+|:nemesis)\s+:(?:invoke|ok|fail|info)\s.*)")
+DAMAGED_TEXT_LINE = re.compile(
+    r"\s:(invoke|ok|fail|info)\s+:({})(\s|$)|\t:(invoke|ok|fail|info)(\t|$)".format(
+        "|".join(["read", "get", "cas", "txn", "dequeue", "drain", *SILENT])
+    )
+)
+EVENT_LIKE_LINE = re.compile(
+    r"""(?:.*?\ jepsen\.[\w.-]+:?\ (?:-\ )?|\s*)\d+\s+(?::\w|(?:invoke|ok|fail|info)\s)  # a process and a type
+    | .*(?<![:\w-])(?:invoke|ok)[\s,;|"]+  # a type and a function, as plain words
+      (?:read|get|write|put|cas|txn|add|append|delete|acquire|release|enqueue|dequeue|drain|transfer)\b
+    | (?:.*?\ jepsen\.(?:util|print):?\ (?:-\ )?)?  # an event in EDN or JSON
+      (?:\[|\#[\w.]+)?\{.*\btype"?[\s:"]+(?:invoke|ok|fail|info)\b
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+"""Matches the start of a line that may be an event in another notation. The operations that Jepsen quotes in its
+analysis at the end of a log are indented, so they do not match."""
+
+PORCUPINE_LINE = re.compile(
+    r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
+)
+
+START_OF_ITEM = re.compile(r"[^\s,]")
+
+READS = frozenset({"read", "get", "dequeue", "drain"})
+"""Functions whose completion has its result in :value."""
+
+WITH_VALUES = frozenset({"write", "put", "append", "cas", "add", "enqueue", "transfer"})
+"""Functions whose request has a value."""
+
+FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index", "final?"})
+"""The keys of an event that matter."""
+
+ANNOTATIONS = frozenset({"node", "debug", "latency", "client", "thread"})
+"""Keys that describe the circumstances of an operation. The report names any other unknown key of an :ok."""
+
+Fields = dict[str | None, Any]
+
+JSON = json.JSONDecoder(
+    object_pairs_hook=json_object,
+    parse_float=number_of,
+    parse_constant=lambda text: Name(f"##{text}".removesuffix("inity")),  # as in EDN; a float NaN never equals itself
+)
+
+
+class Located(NamedTuple):
+    """A value of a file that should be an event, and its line."""
+
+    line: int
+    item: Any
+
+
+def quoted(text: str) -> str:
+    return repr(text if len(text) <= 60 else text[:57] + "...")
+
+
+def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a log of Jepsen. Raises FormatError, with the line, for an invalid event."""
+    history.assumptions.append(
+        "a failed cas means that the register held a different value. If a cas can also fail for other reasons "
+        "in your system, use --format text"
+    )
+    for line in filter(str.strip, lines):
+        read = REGISTER_LINE.fullmatch(line)
+        if not read:
+            raise lines.error(f"invalid event of a Jepsen register log: {quoted(line)}")
+        process, kind, function, value = read.groups()
+        yield register_event(lines, int(process), kind, function, value)  # type: ignore[arg-type]
+
+
+def register_event(lines: Lines, process: int, kind: EventType, function: str, text: str) -> ClientEvent:
+    value: int | tuple[int, int] | None = None
+    if text == TIMED_OUT:
+        if (kind, function) not in WITHOUT_OUTCOME:
+            raise lines.error(f":{kind} :{function} cannot be {TIMED_OUT}")
+        return ClientEvent(kind, process, function, line=lines.number)
+    if function == "cas":
+        pair = PAIR.fullmatch(text)
+        if not pair:
+            raise lines.error(f":cas needs [old new], not {quoted(text)}")
+        value = (int(pair[1]), int(pair[2]))
+    elif not VALUE.fullmatch(text):
+        raise lines.error(f":{function} needs a number or nil, not {quoted(text)}")
+    elif text != "nil":
+        value = int(text)
+    if (kind, function) == ("fail", "cas"):
+        return ClientEvent(kind, process, function, value=value, line=lines.number, error="mismatch")
+    return with_result(lines, ClientEvent(kind, process, function, value=value, line=lines.number))
+
+
+def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a history in EDN, and count others, such as those of Jepsen's nemesis.
+
+    Raises FormatError, with the line, for an invalid event.
+    """
+    reader = EdnReader(lines)
+    return events_of(lines, history, (Located(reader.line, item) for item in reader.items()))
+
+
+def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
+    return events_of(lines, history, json_items(lines, history))
+
+
+def json_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
+    """Yield the objects one by one. Decoding the whole array at once would lose their lines."""
+    line = max(1, lines.number)  # empty lines at the start are already read
+    text = "\n".join(lines).rstrip()
+    start = 0
+    end = 0  # of the latest object
+    if text.lstrip().startswith("[") and text.endswith("]"):
+        end = text.index("[") + 1
+        text = text[:-1]
+    is_one_line = "\n" not in text
+    if is_one_line:
+        history.assumptions.append("line numbers count events, because the whole file is one line")
+    count = 0
+    while found := START_OF_ITEM.search(text, end):
+        line += text.count("\n", start, found.start())
+        start = found.start()
+        count += 1
+        try:
+            item, end = JSON.raw_decode(text, start)
+            to_hashable(item)  # only to refuse values that are nested too deeply
+        except (ValueError, RecursionError) as error:
+            raise lines.error(f"invalid JSON: {error}", line) from error
+        if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
+            raise lines.error('"revision" and "serializable" need --format json, with one object per line', line)
+        yield Located(count if is_one_line else line, item)
+
+
+def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of history.txt or jepsen.log: process, type, function, value and maybe an error."""
+
+    def items() -> Iterator[Located]:
+        last_event_line = 0
+        first_line_error = lines.decoding_error  # explains why a binary or UTF-16 file has no events
+        skipped: dict[int, str] = {}
+        for line in filter(str.strip, lines):
+            found = TEXT_LINE.fullmatch(line.lstrip())
+            last_event_line = lines.number if found else last_event_line
+            if not found and DAMAGED_TEXT_LINE.search(line):
+                raise lines.error(f"expected a process, a type, a function and a value, not {quoted(line)}")
+            if not found or found[1].startswith(":"):
+                history.other_lines += 1
+                if not found:
+                    skipped[lines.number] = line
+                continue
+            try:
+                columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
+            except ValueError as error:
+                raise lines.error(str(error)) from error
+            if len(columns) < 4:
+                raise lines.error(f"the event has no value: {quoted(line)}")
+            if lines.decoding_error and INVALID_BYTE in repr(columns[:4]):  # different values would look equal
+                raise lines.decoding_error
+            event = dict(zip(("process", "type", "f", "value"), columns, strict=False))
+            event["error"] = columns[4] if len(columns) == 5 else error_column(found[1])
+            yield Located(lines.number, event)
+        if not last_event_line:
+            raise first_line_error or lines.error(NO_OPERATIONS, 0)
+        note_skipped_lines(history, skipped, last_event_line)
+
+    return events_of(lines, history, items())
+
+
+def may_be_event(line: str) -> bool:
+    """Return whether a line looks like an event, even if an invalid byte was inserted or has replaced a separator."""
+    return any(map(EVENT_LIKE_LINE.match, {line.replace(INVALID_BYTE, ""), line.replace(INVALID_BYTE, " ")}))
+
+
+def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_event_line: int) -> None:
+    """Record the skipped lines, which are given by their numbers. Only a line that may be an event is a doubt."""
+    # Before the last event, an indented line cannot belong to Jepsen's analysis.
+    suspects = [
+        number for number, line in skipped.items() if may_be_event(line.lstrip() if number < last_event_line else line)
+    ]
+    if suspects:
+        subject = counted(len(suspects), "line that looks like an event", "lines that look like events")
+        text = f"{subject} could not be read, starting at line {suspects[0]}"
+        history.doubts.append(Doubt("skipped-lines", text, "if no client's event is among them"))
+    if messages := len(skipped) - len(suspects):
+        history.gaps.append(f"{counted(messages, 'line without an event was', 'lines without events were')} skipped")
+
+
+def error_column(event: str) -> Hashable:
+    """Return the fifth column of an event whose columns are separated by tabs. It is not always EDN."""
+    text = "\t".join(event.split("\t")[4:]).strip()
+    try:
+        return edn_value(text) if text.startswith((":", "[", "{", '"')) else text
+    except ValueError:
+        return text.lstrip("[").partition(" ")[0].removeprefix(":")
+
+
+def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
+    """Yield the events in Jepsen's maps, which are given with their lines."""
+    # All events are read first, because only a later one may show whether the values are pairs.
+    unknown = UnknownFields()
+    recorded = list(client_events(lines, history, items))
+    events = [event for event, _ in recorded]
+    require_processes(lines, history, events)
+    if events and all(event.type != "invoke" for event in events):
+        history.assumptions.append(
+            "each operation began as soon as its process was idle, because only completions are recorded"
+        )
+        events = list(with_invocations(lines, events))
+    rename_transactions(events)
+    has_keys = are_independent(events) if history.independent is None else history.independent
+    if has_keys:
+        history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
+    for event in events:
+        is_reason = event.type in ("fail", "info") and not is_pair(event.value)
+        if has_keys and not is_reason and (event.value is not None or event.type == "invoke"):
+            pair: Any = event.value
+            if not is_pair(pair):
+                problem = f"expected a value [key value] as in other operations, not {short_text(pair, 60)}"
+                raise lines.error(problem, event.line)
+            if event.key is not None and not same(event.key, pair[0]):
+                raise lines.error(f"the :key {short_text(event.key, 60)} differs from that in the :value", event.line)
+            event.key, event.value = pair
+        yield with_result(lines, event)
+    # The loop above has changed the events in place, so their results are now separate from their keys.
+    for event, fields in recorded:
+        if event.type == "ok":
+            ignored = {f":{name}": fields[name] for name in fields.keys() - FIELDS - ANNOTATIONS if name}
+            has_result = fields.get("result") is not None
+            unknown.add(event.function, event.result, ignored, has_value="value" in fields, has_result=has_result)
+    unknown.report_to(history)
+
+
+def client_events(
+    lines: Lines, history: ClientHistory, items: Iterable[Located]
+) -> Iterator[tuple[ClientEvent, Fields]]:
+    """Yield the events of clients with their fields, and record the ignored processes as a doubt."""
+    for line, fields in indexed(lines, items):
+        if event := edn_event(lines, history, line, fields):
+            yield event, fields
+    if others := sorted(name for name in history.other_processes if name.strip(':"') != "nemesis"):
+        text = f"the events of process {listed(others)} were ignored"
+        history.doubts.append(Doubt("unknown-processes", text, "if they are not the operations of a client"))
+
+
+def rename_transactions(events: Sequence[ClientEvent]) -> None:
+    """If all requests are lists of steps such as [:r key nil], they are transactions: Elle ignores their :f."""
+
+    def is_step(step: Any) -> bool:
+        return isinstance(step, tuple) and len(step) in (2, 3) and name_of(step[0]) in ("r", "w", "append")
+
+    if any(event.function != "txn" for event in events) and all(
+        isinstance(event.value, tuple) and all(map(is_step, event.value)) and (event.value or event.function == "txn")
+        for event in events
+        if event.type == "invoke"
+    ):
+        for event in events:
+            event.function = "txn"
+
+
+def require_processes(lines: Lines, history: ClientHistory, events: Sequence[ClientEvent]) -> None:
+    """Without any :process, there is one client. Raises FormatError if only some events lack it."""
+    nameless = [event for event in events if event.process is None]
+    if len(events) > len(nameless) > 0:
+        raise lines.error("this event has no :process, but others have one", nameless[0].line)
+    if nameless:
+        history.assumptions.append("no event has a :process, so all belong to one client")
+    for event in nameless:
+        event.process = 0
+
+
+def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterator[ClientEvent]:
+    """Add each invocation as early as it can have been. So no order in real time is invented.
+
+    Only a final read is known to have begun late. Raises FormatError if a completion does not show its request.
+    """
+    start = min((event.time for event in completions if event.time is not None), default=None)
+    following: dict[Hashable, deque[ClientEvent]] = {}
+    for event in completions:
+        lacks_value = event.value is None or name_of(event.value) in ("timed-out", "timeout")
+        if event.type == "info" and lacks_value and event.function in WITH_VALUES:
+            raise lines.error(f"expected the :value of this {event.function}: there is no invocation", event.line)
+        following.setdefault(event.process, deque()).append(event)
+    yield from (replace(first, type="invoke", time=start) for first, *_ in following.values() if not first.is_final)
+    for event in completions:
+        if event.is_final:
+            yield replace(event, type="invoke")
+        yield event
+        rest = following[event.process]
+        rest.popleft()
+        if rest and None not in (event.time, rest[0].time) and rest[0].time < event.time:  # type: ignore[operator]
+            raise lines.error("the :time of this process goes back: sort the events by :time", rest[0].line)
+        if rest and not rest[0].is_final:
+            yield replace(rest[0], type="invoke", time=event.time)
+
+
+def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a log of Porcupine: EDN whose keys and values are strings."""
+
+    def events() -> Iterator[ClientEvent]:
+        while found := PORCUPINE_LINE.fullmatch(lines.peek()):  # ten times as fast as the reader of EDN
+            next(iter(lines))
+            process, kind, function, key, value = found.groups()
+            yield with_result(lines, ClientEvent(kind, int(process), function, key, value, line=lines.number))  # type: ignore[arg-type]
+        yield from read_edn_history(lines, history)
+
+    for event in events():
+        shown = event.result if event.function == "get" else event.value
+        needs_text = event.type == "ok" or (event.type == "invoke" and event.function != "get")
+        if not isinstance(event.key, str) or (needs_text and not isinstance(shown, str)):
+            problem = f"the key and the value of {event.function} must be strings"
+            raise lines.error(f"invalid event of a Porcupine key-value log: {problem}", event.line)
+        if event.type == "ok" and event.value == "":
+            event.value = None  # Porcupine's responses to writes need not repeat the value
+        yield event
+
+
+def indexed(lines: Lines, items: Iterable[Located]) -> Iterator[tuple[int, Fields]]:
+    """Yield the fields of events with their lines. Raises FormatError if their :index goes back."""
+    latest = None
+    for line, item in items:
+        fields = fields_of(lines, line, item)
+        index = fields.get("index")
+        if type(index) is int and index >= 0:  # Jepsen writes -1 for no index
+            if latest is not None and index < latest:
+                raise lines.error(f"the :index goes back from {latest} to {index}: sort the events by :index", line)
+            latest = index
+            # The index states the order. Jepsen's threads take their times a moment earlier, so these may go back.
+            fields.pop("time", None)
+        yield line, fields
+
+
+def fields_of(lines: Lines, line: int, item: Any) -> Fields:
+    """Return the fields of an event by their names."""
+    if not isinstance(item, dict):
+        raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
+    is_plain = type(item) is PlainMap
+    fields = {name_of(key): value if is_plain else to_hashable(value) for key, value in item.items()}
+    if len(fields) < len(item) and sum(name_of(key) in FIELDS for key in item) > len(FIELDS & fields.keys()):
+        raise lines.error('an event has a duplicate key, such as :value and "value"', line)
+    return fields
+
+
+def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -> ClientEvent | None:
+    """Return the event in a map, with its :value unchanged. None if it is not from a client."""
+    value = fields.get("value")
+    has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
+    if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
+        fields["f"] = "txn"
+    if "type" not in fields or "f" not in fields:
+        missing = ", :".join(name for name in ("type", "f") if name not in fields)
+        raise lines.error(f"an event needs :type and :f, but this one has no :{missing}", line)
+    process = fields.get("process")
+    kind = name_of(fields["type"])
+    function = name_of(fields["f"])
+    if kind not in EVENT_TYPES:
+        expected = ", :".join(EVENT_TYPES)
+        raise lines.error(f"invalid :type {text_of(fields['type'])}: expected :{expected}", line)
+    if "process" in fields and type(process) is not int:
+        if kind != "info" and name_of(process) != "nemesis":
+            raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
+        history.other_processes[text_of(process)] += 1
+        return None
+    if function is None:
+        raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)
+    if function == "cas" and isinstance(value, tuple) and len(value) == 3:
+        key, old, new = value
+        value = (key, (old, new))
+    event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
+    event.error = fields.get("error")
+    event.is_final = fields.get("final?") is True
+    event.time = fields["time"] if type(fields.get("time")) in (int, float, Decimal, Fraction) else None
+    return event
+
+
+def is_pair(value: Any) -> bool:
+    return isinstance(value, tuple) and len(value) == 2
+
+
+def are_independent(events: Sequence[ClientEvent]) -> bool:
+    """Return whether the values of a history are pairs [key value]."""
+    requests = [event for event in events if event.type == "invoke" and event.key is None]
+    for event in requests:
+        shown = shows_keys(event)
+        if shown is not None:
+            return shown
+    # All reads already have their results. Without writes, the pairs may be balances.
+    has_reads = any(event.function in READS for event in requests)
+    has_writes = any(event.function not in READS for event in requests)
+    return has_reads and has_writes and all(is_pair(event.value) for event in requests)
+
+
+def shows_keys(event: ClientEvent) -> bool | None:
+    """Return whether the values of a history are pairs [key value]; None if this event does not show it."""
+    value: Any = event.value
+    if event.function in (*READS, "acquire", "release"):
+        if not is_pair(value):
+            return False
+        return True if has_nil(value[1]) else None  # without nil, the pair may be a result that Knossos has copied
+    if event.function == "txn":
+        return is_pair(value) and not isinstance(value[0], tuple)
+    if event.function == "cas":
+        return is_pair(value) and is_pair(value[1])
+    return None
+
+
+def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
+    """Return an event after moving the result, or the reason of a failure, out of its value."""
+    is_request = event.function == "cas" and is_pair(event.value)
+    if event.type == "fail" and not is_request and refusal_of(event.value) and not refusal_of(event.error):
+        event.error = event.value
+    if event.function in READS or (event.type == "ok" and event.function not in SILENT and event.function != "cas"):
+        # Knossos copies results into invocations. Lists with gaps are requests of other tests.
+        if event.type == "invoke" and isinstance(event.value, tuple) and has_nil(event.value):
+            asked = f"{event.function} {text_of(event.value)}"
+            raise lines.error(f"no model supports {asked}: the value of a {event.function} must be nil", event.line)
+        if event.type == "ok" and event.result is not None and not same(event.result, event.value):
+            problem = f'expected the result of {event.function} in "value"; "result" belongs to --format json'
+            raise lines.error(problem, event.line)
+        event.result = event.value if event.type == "ok" else None
+        event.value = None
+    elif event.type == "ok" and event.function == "cas":
+        event.result = True if event.result is None else event.result
+    elif event.type in ("fail", "info"):
+        event.value = None
+    return event
+
+
+def has_nil(value: Any) -> bool:
+    return value is None or (isinstance(value, tuple) and any(map(has_nil, value)))

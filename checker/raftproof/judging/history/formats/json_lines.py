@@ -1,0 +1,146 @@
+"""Histories as lines of JSON: raftproof's own format, defined by `history.schema.json`.
+
+    {"type": "invoke", "process": 3, "f": "put", "key": "a", "value": 1, "time": 0.25}
+    {"type": "ok", "process": 3, "f": "put", "result": null, "revision": 7, "time": 0.31}
+
+The first line may specify the initial value: {"schema": "raftproof/history/1", "initial": {...}}.
+"""
+
+import json
+from collections.abc import Hashable, Iterator
+from decimal import Decimal
+from typing import Annotated, Any, Literal
+
+import msgspec
+from msgspec import Meta
+
+from raftproof.common.lines import Lines
+from raftproof.judging.history.events import UNKNOWN, ClientEvent, ClientHistory
+from raftproof.judging.history.formats.unknown_fields import UnknownFields
+from raftproof.judging.history.values import ResultAtRevision, from_hashable, json_object, number_of, to_hashable
+
+READS = frozenset({"read", "get", "list", "range"})
+
+TAKES = frozenset({"dequeue", "drain"})
+"""Like reads, their ok needs a result."""
+
+
+class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """A process invokes an operation or completes it.
+
+    ok: it took effect. fail: it did not. info: unknown; it may take effect at any later time, or never.
+    """
+
+    type: Literal["invoke", "ok", "fail", "info"]
+    process: Annotated[int | str, Meta(description="The client; it has one operation at a time.")]
+    f: Annotated[str, Meta(description="The function; the model must support it.")]
+    key: Annotated[str | int | None, Meta(description="The key of an invocation; a completion may repeat it.")] = None
+    value: Annotated[Any, Meta(description="The argument; a completion may repeat it.")] = None
+    result: Annotated[Any, Meta(description="The result of an ok. Required for reads; null for no value.")] = (
+        msgspec.UNSET
+    )
+    revision: Annotated[int | None, Meta(description="For ok: the store's revision in the response.")] = None
+    serializable: Annotated[bool, Meta(description="For the invocation of a read that may return old data.")] = False
+    final: Annotated[bool, Meta(description="For a read after the store had time to converge.")] = False
+    time: Annotated[float | None, Meta(description="The time in any unit; it must not decrease.")] = None
+    error: Annotated[Any, Meta(description="The reason for fail or info; see docs/reference/histories.md.")] = None
+
+
+class AnnotatedEvent(JsonEvent, forbid_unknown_fields=False):
+    """An event as it is read. A completion may have additional fields, such as a retry count."""
+
+
+class JsonHeader(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """The optional first line."""
+
+    schema: Literal["raftproof/history/1"]
+    initial: Annotated[Any, Meta(description="The initial value in the form of the model; by default none.")] = None
+
+
+EVENT = msgspec.json.Decoder(AnnotatedEvent, float_hook=number_of)
+HEADER = msgspec.json.Decoder(JsonHeader, float_hook=number_of)
+VALUE = msgspec.json.Decoder(float_hook=number_of)
+
+EXACT = json.JSONDecoder(object_pairs_hook=json_object, parse_float=Decimal)
+"""A second pass for what msgspec loses: unknown fields, duplicate keys, and the nanoseconds of a time."""
+
+
+def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a history, and set its initial value. Raises FormatError for an invalid event."""
+    latest = None
+    unknown = UnknownFields()
+    for line in filter(str.strip, lines):
+        try:
+            first = VALUE.decode(line) if lines.number == 1 else None
+            if isinstance(first, dict) and "schema" in first and "type" not in first:
+                initial = HEADER.decode(line).initial
+                EXACT.decode(line)
+                history.initial = UNKNOWN if initial is None else to_hashable(initial)
+                continue
+            read = EVENT.decode(line)
+            error = to_hashable(read.error)
+            fields = EXACT.decode(line)
+            value = to_hashable(read.value)
+            result = None if read.result is msgspec.UNSET else to_hashable(read.result)
+        except (msgspec.DecodeError, RecursionError, ValueError) as problem:
+            raise lines.error(f"invalid event of a JSON history: {problem}") from problem
+        fault = fault_of(read)
+        if fault:
+            raise lines.error(fault)
+        ignored = {f"`{name}`": fields[name] for name in fields if name not in JsonEvent.__struct_fields__}
+        if ignored and read.type == "invoke":  # a misspelled "key" or "serializable" would change the request
+            raise lines.error(f"unknown field {min(ignored)} in an invocation: only a completion may have annotations")
+        if (time := fields.get("time")) is not None:
+            if latest is not None and time < latest:
+                raise lines.error(f"the time goes back from {latest} to {time}: sort the events by time")
+            latest = time
+        if read.type == "ok":
+            unknown.add(read.f, result, ignored, has_value=False, has_result="result" in fields)
+        yield ClientEvent(
+            read.type,
+            read.process,
+            read.f,
+            key=read.key,
+            value=value,
+            result=result if read.revision is None else ResultAtRevision(result, read.revision),
+            time=read.time,
+            line=lines.number,
+            is_stale=read.serializable,
+            error=error,
+            is_final=read.final,
+        )
+    unknown.report_to(history)
+
+
+def fault_of(read: JsonEvent) -> str:
+    """Return which field of an event is missing or unexpected; "" if none is."""
+    if read.type != "ok" and (read.result not in (None, msgspec.UNSET) or read.revision is not None):
+        return f"unexpected result or revision in {read.type}: only ok has them"
+    if read.type == "ok" and read.f in READS | TAKES and read.result is msgspec.UNSET:
+        return f'an ok {read.f} needs a "result": null for no value'
+    if read.serializable and read.type != "invoke":
+        return '"serializable" is only allowed in the invocation'
+    if read.serializable and read.f not in READS:
+        return f'"serializable" is only allowed for reads, not for {read.f}'
+    if read.final and read.f not in READS:
+        return f'"final" is only allowed for reads, not for {read.f}'
+    return ""
+
+
+def json_value(text: str) -> Hashable:
+    """Parse a value in JSON. Raises ValueError if it is invalid."""
+    try:
+        value = VALUE.decode(text)
+        EXACT.decode(text)
+        return to_hashable(value)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        raise ValueError(str(error)) from error
+
+
+def json_text(value: Hashable) -> str:
+    return msgspec.json.Encoder(decimal_format="number").encode(from_hashable(value)).decode()
+
+
+def event_line(event: JsonEvent) -> bytes:
+    """Return the line of an event, for programs that write histories."""
+    return msgspec.json.encode(event) + b"\n"

@@ -1,0 +1,70 @@
+"""Decide whether the unknown fields of responses are only annotations, or may contain a result.
+
+An annotation, such as a retry count, is a gap. A field that may contain the result is a doubt, because the verdict
+would rest on a response that the store never gave.
+"""
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from raftproof.common.wording import listed
+from raftproof.judging.history.events import SILENT, ClientHistory
+from raftproof.judging.history.values import name_of
+from raftproof.judging.judgement import Doubt
+
+WITHOUT_RESULT = SILENT | {"grant", "revoke"}
+
+CONDITIONAL = frozenset({"cas", "acquire"})
+"""Functions whose "ok" implies that a condition was met. A field such as `:swapped false` may say otherwise."""
+
+
+class UnknownFields:
+    """Collects the unknown fields of all "ok" events of a history."""
+
+    def __init__(self) -> None:
+        self._names: set[str] = set()
+        self._without_result: set[str] = set()
+        self._beside_nil: set[tuple[str, str]] = set()  # pairs of a function and a field
+        self._false: set[tuple[str, str]] = set()
+        self._functions_with_values: set[str] = set()
+
+    def add(self, function: str, result: Any, unknown: Mapping[str, Any], *, has_value: bool, has_result: bool) -> None:
+        """Record the `unknown` fields of a response. The flags say whether it has the fields "value" and "result"."""
+        values = returned_values(function, result)
+        self._names.update(unknown)
+        if not has_result:
+            self._false.update((function, name) for name, value in unknown.items() if value is False)
+        if any(value is not None for value in values):
+            self._functions_with_values.add(function)
+        elif values and not has_result:
+            self._beside_nil.update((function, name) for name in unknown)
+            if not has_value:
+                self._without_result.update(unknown)
+
+    def report_to(self, history: ClientHistory) -> None:
+        """Add each field to the gaps or to the doubts of the history."""
+        # Jepsen's clients build a response from its request, so nil may be a result or just the request's placeholder.
+        # It is a result if the function returns other values in that place.
+        suspects = {name for function, name in self._beside_nil if function not in self._functions_with_values}
+        suspects |= self._without_result
+        # A flag that is also false for operations without a condition, such as `:retried?`, is not about a condition.
+        flags = {name for function, name in self._false if function not in CONDITIONAL}
+        suspects |= {name for _, name in self._false} - flags
+        if suspects:
+            text = f"{describe_ignored(suspects)}, and may contain the result of an operation"
+            history.doubts.append(Doubt("unknown-fields", text, "if no result is recorded there"))
+        if annotations := self._names - suspects:
+            history.gaps.append(describe_ignored(annotations))
+
+
+def returned_values(function: str, result: Any) -> list[Any]:
+    """Return the values that a response must provide: none for a write, and one for each read of a transaction."""
+    if function == "txn" and isinstance(result, tuple):
+        steps = (step for step in result if isinstance(step, tuple) and step)
+        return [step[2] if len(step) > 2 else None for step in steps if name_of(step[0]) in ("r", "read")]
+    return [] if function in WITHOUT_RESULT else [result]
+
+
+def describe_ignored(names: Collection[str]) -> str:
+    text = listed(sorted(names))
+    return f"the field {text} was ignored" if len(names) == 1 else f"the fields {text} were ignored"

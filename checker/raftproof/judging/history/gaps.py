@@ -1,0 +1,82 @@
+"""What an "accept" verdict does not cover: the faults that a fully checked history cannot reveal."""
+
+from collections.abc import Hashable, Iterator, Mapping
+from typing import Any
+
+from raftproof.common.wording import counted, listed_briefly
+from raftproof.judging.history.events import UNKNOWN, ClientHistory
+from raftproof.judging.history.models.base import FINAL_READS, KeySpan, Model
+from raftproof.judging.history.values import distinct
+
+DOUBT_NAMES = ("unknown-fields", "unknown-processes", "skipped-lines", "unread-files", "unchecked-watches")
+"""The parts of a history that may go unchecked. Each is an open condition, unless `--allow` turns it into a gap."""
+
+MIN_SUCCESS_SHARE = 0.25
+"""Faults and refused compare-and-sets often cost a healthy test half of its operations, so the limit is lower."""
+
+MAX_UNREAD_SHARE = 0.1
+"""Tests without final reads usually end with a few unread writes. Only a larger share is a gap."""
+
+
+def find_gaps(history: ClientHistory, model: Model, consistency: str) -> Iterator[str]:
+    """Yield the gaps as clauses for the first line of the report, the most important one first."""
+    yield from success_gaps(history.attempted, history.succeeded)
+    yield from history.gaps
+    yield from model.gaps(history, consistency)
+    if history.unanswered_final_reads:
+        yield f"{counted(history.unanswered_final_reads, 'final read')} got no result"
+    yield from unread_writes(history, model)
+
+
+def hardly_succeeded(succeeded: int, attempted: int) -> bool:
+    return succeeded < MIN_SUCCESS_SHARE * attempted
+
+
+def success_gaps(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> Iterator[str]:
+    """Yield a gap if few operations succeeded, or none of some function. Both arguments count by function."""
+    total, successes = sum(attempted.values()), sum(succeeded.values())
+    if hardly_succeeded(successes, total):
+        yield f"only {successes:,} of {counted(total, 'operation')} succeeded"
+    if never := sorted(function for function in attempted if not succeeded.get(function)):
+        yield f"no {listed_briefly(never, 'or')} succeeded"
+
+
+def last_watch_events(history: ClientHistory) -> dict[Hashable, int]:
+    """Return the position of the last watch event of each key. An event shows a write just as a read does."""
+    batches = sorted((batch for watch in history.watches for batch in watch.batches), key=lambda batch: batch.position)
+    positions = {event.key: batch.position for batch in batches for event in batch.events}
+    return {distinct(key): position for key, position in positions.items()}
+
+
+def unread_writes(history: ClientHistory, model: Model) -> Iterator[str]:
+    """Yield the gaps about acknowledged writes that no read follows, because the store could have lost them."""
+    answered = [call for call in history.calls if call.completed is not None]
+    last_reads = last_watch_events(history)
+    last_span_reads: dict[KeySpan, int] = {}
+    writes: dict[Hashable, tuple[Any, list[int]]] = {}
+    for call in sorted(answered, key=lambda call: call.end):
+        access = model.key_access(call)
+        for key in access.read:
+            # A transaction that reads and writes a key does not show that its own write lasts.
+            position = call.invoked if key in access.written else call.end
+            last_reads[distinct(key)] = max(position, last_reads.get(distinct(key), position))
+        last_span_reads.update(dict.fromkeys(access.spans, call.end))
+        for key in access.written:
+            writes.setdefault(distinct(key), (key, []))[1].append(call.invoked)
+
+    latest_spans = sorted(last_span_reads.items(), key=lambda item: -item[1])
+    unread_keys = unread = total = 0
+    for name, (key, invocations) in writes.items():
+        last_read = max(last_reads.get(name, -1), next((end for span, end in latest_spans if span.covers(key)), -1))
+        total += len(invocations)
+        if last_read < 0:
+            unread_keys += 1
+        else:
+            unread += sum(invoked >= last_read for invoked in invocations)
+    if unread_keys:
+        yield f"{counted(unread_keys, 'written key was', 'written keys were')} never read"
+    if unread > (0 if FINAL_READS in model.consistencies else MAX_UNREAD_SHARE * total):
+        yield f"{counted(unread, 'acknowledged write was', 'acknowledged writes were')} not checked by a later read"
+    # A read whose result reveals an unknown initial value changes the model's state, but it is no write.
+    if all(any(model.is_read(call.operation, result) for result in (call.result, UNKNOWN)) for call in history.calls):
+        yield "nothing was written"

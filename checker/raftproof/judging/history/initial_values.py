@@ -1,0 +1,66 @@
+"""Suggest another initial value for a rejected history, if that value would explain the violation."""
+
+import shlex
+from collections.abc import Callable, Hashable, Iterator, Sequence
+
+from raftproof.common.budget import Budget
+from raftproof.judging.history.events import UNKNOWN, ClientCall
+from raftproof.judging.history.explanation import HistoryExplanation, LimitedSearcher
+from raftproof.judging.history.linearizability import ModelSteps, search, search_all
+from raftproof.judging.history.models.base import Model, SingleValueModel
+from raftproof.judging.history.parts import HistoryPart
+from raftproof.judging.history.shrinking import HistoryShrinker, numbers_of
+from raftproof.judging.history.values import distinct
+
+
+def initial_value_advice(
+    rejected: HistoryExplanation,
+    parts: Sequence[HistoryPart],
+    model: Model,
+    text: Callable[[Hashable], str],
+    budget: Budget,
+    max_configurations: int,
+) -> str:
+    """Suggest an initial value that makes a rejected part linearizable; "" if none is found.
+
+    An initial value applies to all keys, so the other parts are searched with it as well. `text` writes a value in the
+    history's format.
+    """
+    for_one_part = ""
+    calls = rejected.part.calls
+    for value in initial_values(calls, model):
+        steps = ModelSteps(model.with_initial_value(value))
+        # Most contradictions have nothing to do with the initial value, and their few outcomes show that at once.
+        shrinker = HistoryShrinker(rejected, steps.model, LimitedSearcher(steps, budget, max_configurations))
+        if shrinker.search(numbers_of(rejected.needed)).linearizable is False:
+            continue
+        if not search(calls, steps, budget, max_configurations).linearizable:
+            continue
+        results = search_all([part.calls for part in parts], steps, budget, max_configurations)
+        if all(found.linearizable for found in results):
+            return (
+                f"the history would be linearizable with the initial value {text(value)}: if that is correct, use "
+                f"--initial {shlex.quote(text(value))}"
+            )
+        for_one_part = (
+            f"this key would be linearizable with the initial value {text(value)}, but not all others: if keys began "
+            "with different values, use --initial unknown"
+        )
+    return for_one_part
+
+
+def initial_values(calls: Sequence[ClientCall], model: Model) -> Iterator[Hashable]:
+    """Yield the distinct values observed by operations that may have been the first one.
+
+    Those were invoked before any other completed. A failed compare-and-set does not show the value.
+    """
+    ends = [call.completed for call in calls if call.completed is not None and call.result is not False]
+    first_end = min(ends, default=0)
+    known = {distinct(UNKNOWN)}
+    if isinstance(model, SingleValueModel):
+        known.add(distinct(model.first))
+    for call in calls:
+        value = model.seen(call.operation, call.result)
+        if call.invoked < first_end and distinct(value) not in known:
+            known.add(distinct(value))
+            yield value

@@ -1,0 +1,383 @@
+"""`judge_history`: check whether a history is linearizable, or satisfies another consistency model.
+
+After the history is loaded, three checks follow. The first that fails gives the verdict:
+
+1. The model looks for *anomalies*: violations that need no search for a linearization. Any anomaly rejects the history.
+2. The search looks for a linearization of each group of keys. If there is none, the violation is explained.
+3. The model checks that the history contains *evidence*. A dead cluster violates nothing, but is inconclusive.
+
+For a history with watches, `watches.search` performs the first two checks, because the events restrict the order.
+"""
+
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
+from raftproof.common.errors import UsageError, known_name
+from raftproof.common.lines import Record
+from raftproof.judging.history.catalogue import resolve_names
+from raftproof.judging.history.details import anomaly_violation, details, reached_limits, search_violation
+from raftproof.judging.history.events import (
+    UNKNOWN,
+    ClientEvent,
+    ClientHistory,
+    in_order_of_time,
+    numbered,
+)
+from raftproof.judging.history.explanation import LimitedSearcher, first_impossible
+from raftproof.judging.history.gaps import DOUBT_NAMES, find_gaps
+from raftproof.judging.history.initial_values import initial_value_advice
+from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
+from raftproof.judging.history.loading import load
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model, StepCounter
+from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.parts import HistoryPart, parts_of
+from raftproof.judging.history.result import HistoryJudgement, PartVerdict
+from raftproof.judging.history.sequential import SequentialSearch
+from raftproof.judging.history.shrinking import explain
+from raftproof.judging.history.watches.search import WatchSearch
+from raftproof.judging.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
+
+MAX_CONFIGURATIONS = 2_000_000
+"""The default limit on the configurations that a search may visit. Most histories need only thousands."""
+
+MAX_EXPLANATION_STEPS = 500_000
+"""The limit on configurations and operations for finding the first impossible event. Shrinking has the same limit."""
+
+EXPLANATION_ROUND = 2
+"""The `round` of the progress reports after the search has found a violation."""
+
+STEPS_PER_CHECK = 1024
+"""The number of steps that a search for anomalies takes between two checks of the time and memory limits."""
+
+AIMS = {
+    LINEARIZABLE: "linearizability",
+    SEQUENTIAL: "sequential consistency",
+    INVARIANTS: "its invariants only",
+    FINAL_READS: "its final reads only",
+}
+
+UNKNOWN_OUTCOMES = "an operation with an unknown outcome may take effect at any time after its invocation, or never"
+
+
+WATCHES_NOT_CHECKED = Doubt(
+    "unchecked-watches",
+    "the watches were not checked, because that requires the linearizable etcd model",
+    "if you want to check only the operations",
+)
+
+
+@checks_arguments
+def judge_history(
+    source: str | Path | Iterable[Record | ClientEvent],
+    *,
+    format: str | None = None,
+    model: str | Model | None = None,
+    consistency: str | None = None,
+    initial: Any = UNKNOWN,
+    independent: bool | None = None,
+    allow: str | Collection[str] = (),
+    shrink: bool = True,
+    max_configurations: int | None = MAX_CONFIGURATIONS,
+    max_seconds: float | None = None,
+    max_memory: int | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
+) -> HistoryJudgement:
+    """Check whether a history is linearizable (Herlihy & Wing 1990), or satisfies another consistency level.
+
+    Args:
+        source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
+            directory from etcd's robustness tests, or an iterable of records. A record is a dict with the same content
+            as a line of the format "json" (see docs/reference/histories.md), or else a `ClientEvent`.
+        format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
+        model: How the store should behave: a name from `MODELS`, such as "register", or your own `Model`. By default,
+            the checker picks a model that suits the history's format and operations.
+        consistency: The consistency level to check, which must be listed in the model's `consistencies`. The default
+            is the first level in that list.
+        initial: The initial value of the store, or of each key. Pass `raftproof.judging.history.ARBITRARY` if each key began
+            with an unknown value.
+        independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. By default,
+            this is inferred from the history.
+        allow: The parts of the history that may go unchecked, such as "unknown-fields". docs/reference/histories.md
+            lists the names.
+        shrink: Whether to reduce a violation to a minimal set of operations that contradict each other.
+        max_configurations: The maximum number of configurations (partial linearizations) that the search may visit,
+            or None for no limit.
+        max_seconds: The time limit for the search.
+        max_memory: The memory limit for the whole process, in bytes.
+        progress: Called regularly during a long search.
+
+    Returns:
+        A judgement with the verdict "accept", "reject" or "inconclusive", and the reasons for it. The verdict is
+        inconclusive if a limit is reached, if a part of the history was not checked, or if there is nothing to check,
+        for example because every operation timed out. The judgement's `gaps` attribute lists any caveats to an
+        "accept", such as "no cas succeeded", and the input that a "reject" has skipped.
+
+    Raises:
+        FormatError: The history cannot be read, is invalid, or contains operations that the model does not support.
+        UsageError: The format, model or consistency is unknown, or a limit is invalid.
+        ModelError: A user-defined model has an unhashable state, or changes its state in an operation for which
+            `is_read` returns True.
+
+    Examples:
+        >>> records = [
+        ...     {"type": "invoke", "process": 0, "f": "write", "value": 1},
+        ...     {"type": "ok", "process": 0, "f": "write"},
+        ...     {"type": "invoke", "process": 1, "f": "read"},
+        ...     {"type": "ok", "process": 1, "f": "read", "result": None},
+        ... ]
+        >>> judgement = judge_history(records, model="register")
+        >>> judgement.verdict
+        'reject'
+        >>> print(judgement.impossible)
+        process 1: read -> nil
+    """
+    start = time.monotonic()
+    format, model = resolve_names(format, model)
+    allow = [allow] if isinstance(allow, str) else allow
+    allow = [known_name("name for --allow", name, DOUBT_NAMES) for name in allow]
+    limits = SearchLimits(max_seconds=max_seconds, max_memory=max_memory)
+    if max_configurations is not None and max_configurations < 1:
+        raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
+    loaded = load(source, format, model, initial, independent)
+    judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
+    blank = blank_judgement(loaded.history, loaded.model, consistency)
+    try:
+        judgement = judge.decide(blank, shrink and not open_doubts(blank.doubts, allow))
+    except KeyboardInterrupt as interrupt:
+        judgement = with_caveats(judgement_so_far(blank, interrupt), loaded.history, allow)
+        judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
+        raise JudgeInterrupt(judgement) from interrupt
+    judgement = with_caveats(judgement, loaded.history, allow)
+    return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
+
+
+def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
+    """Add the caveats to a judgement.
+
+    If there are open conditions, which make the verdict inconclusive, only they are added. Otherwise, the gaps are
+    added.
+    """
+    if judgement.violation:
+        # Skipped input may contain the write that explains a read. Unchecked watches cannot excuse a violation, so
+        # only the doubts of the history itself count here.
+        if doubts := open_doubts(history.doubts, allow):
+            return replace(
+                judgement,
+                checked=0,
+                violation=None,
+                explanation=None,
+                anomaly=None,
+                open_conditions=(f"{judgement.violation.where}, but {doubts[0]}", *doubts[1:]),
+                has_unconfirmed_violation=True,
+            )
+        return replace(judgement, gaps=(*history.gaps, *(doubt.text for doubt in judgement.doubts)))
+    conditions = (*judgement.open_conditions, *open_doubts(judgement.doubts, allow))
+    if conditions:
+        return replace(judgement, open_conditions=conditions, gaps=())
+    gaps = find_gaps(history, judgement.model, judgement.consistency)
+    return replace(judgement, gaps=(*gaps, *allowed_doubts(judgement.doubts, allow), *judgement.gaps))
+
+
+def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:
+    """Return the judgement to report after Ctrl-C.
+
+    If a violation was already established and was only being explained, it is reported. Otherwise, the judgement is
+    inconclusive.
+    """
+    # If the times contradict the order of the lines, a violation in one of the two orders is not yet a verdict.
+    if isinstance(interrupt, JudgeInterrupt) and in_order_of_time(blank.history) is None:
+        assert isinstance(interrupt.judgement, HistoryJudgement)
+        return interrupt.judgement
+    return replace(blank, checked=0, open_conditions=("interrupted",))
+
+
+def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
+    """Return the judgement that applies if no check finds a violation. Raises UsageError for a bad `consistency`."""
+    advice = f"the model {model.name} has {', '.join(model.consistencies)}"
+    consistency = known_name("consistency", consistency or model.consistencies[0], model.consistencies, advice)
+    aim = AIMS.get(consistency, consistency)
+    return HistoryJudgement(
+        subject=history.name,
+        checked=history.count(history.calls),
+        unit="operations",
+        against=f"the {model.name} model, for {aim}",
+        assumptions=(
+            f"the events happened in the order of their {history.ordered_by}",
+            UNKNOWN_OUTCOMES,
+            *model.assumptions(),
+            *history.assumptions,
+        ),
+        open_conditions=() if history.calls else ("the history has no operation that can be judged",),
+        model=model,
+        history=history,
+        consistency=consistency,
+        doubts=tuple(history.doubts),
+    )
+
+
+@dataclass(frozen=True)
+class HistoryJudge:
+    """Runs the checks of a history, which all share the same limits.
+
+    Each check takes a judgement with the verdict "accept", and returns that judgement with any findings added.
+    `value_text` formats a value in the syntax of the history, so that the user can copy the value from the advice.
+    """
+
+    budget: Budget
+    max_configurations: int | None
+    value_text: Callable[[Any], str]
+
+    def decide(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
+        """Check `blank.history`, and return the judgement with its verdict.
+
+        If the timestamps contradict the order of the lines, either order may be wrong. Both orders are then checked,
+        and the result is inconclusive if they disagree. As an exception, a violation in the order of the lines is still
+        reported if the check in timestamp order is inconclusive.
+        """
+        by_line = self._check_all(blank, shrink)
+        sorted_history = None if by_line.open_conditions else in_order_of_time(blank.history)
+        if sorted_history is None:
+            return by_line
+        by_time = self._check_all(replace(blank, history=sorted_history), shrink=False)
+        if by_time.verdict == by_line.verdict or (by_line.violation and by_time.open_conditions):
+            return by_line
+        reason = (
+            f"the times go back: {by_line.verdict} in the order of the lines, {by_time.verdict} in that of the times; "
+            "sort the events, or give each an :index"
+        )
+        has_violation = bool(by_line.violation or by_time.violation)
+        conditions = (reason, *by_time.open_conditions)
+        return replace(blank, checked=0, open_conditions=conditions, has_unconfirmed_violation=has_violation)
+
+    def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
+        self.budget.round = 1
+        model = blank.model
+        history = with_stale_reads_moved(blank.history, model)
+        blank = replace(blank, history=history)
+        judgement = self._check_with_watches(blank)
+        if judgement is None:
+            judgement = self._check_operations(blank, shrink)
+        if judgement.is_accepted:
+            reason = model.lacks_evidence(history, judgement.consistency)
+            if reason:
+                return replace(judgement, checked=0, open_conditions=(reason,))
+        return judgement
+
+    def _check_with_watches(self, blank: HistoryJudgement) -> HistoryJudgement | None:
+        if not (blank.history.watches and isinstance(blank.model, Etcd) and blank.consistency == LINEARIZABLE):
+            return None
+        return WatchSearch(
+            blank,
+            blank.model,
+            lambda calls, model: search(calls, ModelSteps(model), self.budget, self.max_configurations),
+        ).decide()
+
+    def _check_operations(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
+        parts = parts_of(blank.model, blank.history.calls)
+        judgement = self._check_anomalies(blank, parts)
+        if judgement.is_accepted and blank.model.needs_search and judgement.consistency == LINEARIZABLE:
+            judgement = self._check_linearizability(judgement, parts, shrink)
+        if blank.history.watches and not judgement.open_conditions:
+            return replace(judgement, doubts=(*judgement.doubts, WATCHES_NOT_CHECKED))
+        return judgement
+
+    def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:
+        steps = 0
+
+        def count(more: int) -> None:
+            nonlocal steps
+            steps += more
+            if self.max_configurations and steps > self.max_configurations:
+                raise LimitError(Limit(LimitKind.STATES, f"max_configurations={self.max_configurations}"))
+            if steps % STEPS_PER_CHECK < more:  # the count has just passed a multiple of STEPS_PER_CHECK
+                self.budget.require_within_limits(steps, 0, 0, judgement.checked)
+
+        try:
+            for anomaly in self._anomalies(judgement, parts, count):
+                violation = anomaly_violation(anomaly, judgement.consistency)
+                return replace(judgement, checked=0, violation=violation, anomaly=anomaly)
+        except LimitError as limit:
+            return replace(judgement, checked=0, open_conditions=(f"stopped at {limit}",))
+        return judgement
+
+    def _anomalies(
+        self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], count: StepCounter
+    ) -> Iterator[Anomaly]:
+        model = judgement.model
+        if judgement.consistency != SEQUENTIAL or LINEARIZABLE not in model.consistencies:
+            for part in parts:
+                yield from model.anomalies(part.calls, judgement.consistency, count)
+            return
+        # A linearization keeps the order of each process, and is far easier to find.
+        as_linearizable = self._check_anomalies(replace(judgement, consistency=LINEARIZABLE), parts)
+        steps = ModelSteps(model)
+        if as_linearizable.is_accepted and not model.needs_search:
+            return
+        if as_linearizable.is_accepted and all(found.linearizable for found in self._search(parts, steps, None)):
+            return
+        yield from filter(None, [SequentialSearch(parts, steps).anomaly(count)])
+
+    def _check_linearizability(
+        self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], shrink: bool
+    ) -> HistoryJudgement:
+        model = judgement.model
+        steps = ModelSteps(model)
+        results = self._search(parts, steps, guide=model.guided(judgement.history.calls))
+        judged = tuple(map(PartVerdict, parts, results))
+        decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
+        count = judgement.history.count
+        rejected = [each for each in judged if each.found.linearizable is False]
+        if not rejected:
+            return replace(
+                judgement, parts=judged, checked=count(decided), open_conditions=reached_limits(judged, model)
+            )
+
+        self.budget.round = EXPLANATION_ROUND
+        searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
+        impossible = [first_impossible(part, found, searcher) for part, found in rejected]
+        first = min(impossible, key=lambda explanation: explanation.position)
+        checked = count(call for call in decided if call.completed is not None and call.completed < first.position)
+        judgement = replace(judgement, parts=judged, checked=checked)
+        limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
+        try:
+            if shrink:
+                searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
+                first = explain(first, model, searcher)
+            advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
+        except KeyboardInterrupt as interrupt:
+            unexplained = replace(judgement, violation=search_violation(first, model, ""), explanation=first)
+            raise JudgeInterrupt(unexplained) from interrupt
+        return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
+
+    def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
+        """Search each part for a linearization, trying the `guide` model first if there is one.
+
+        The guide allows fewer steps than the real model, so it is faster to search, but it may reject a valid history.
+        Unless the guide accepts every part, the search is repeated with the real model.
+        """
+        groups = [part.calls for part in parts]
+        if guide:
+            results = search_all(groups, ModelSteps(guide), self.budget, self.max_configurations)
+            if all(found.linearizable for found in results):
+                return results
+        return search_all(groups, steps, self.budget, self.max_configurations)
+
+
+def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:
+    """Return the history with each stale read turned into an ordinary read that was invoked long ago.
+
+    Such a read may then return any state that the store had before the read's response, but no other state.
+    """
+    stale = [call for call in history.calls if call.is_stale and call.completed is not None]
+    if not stale:
+        return history
+    earliest = model.earliest_positions(stale, history.calls)
+    positions = {read.number: position for read, position in zip(stale, earliest, strict=True)}
+    calls = (replace(call, invoked=positions.get(call.number, call.invoked)) for call in history.calls)
+    return replace(history, calls=numbered(calls))

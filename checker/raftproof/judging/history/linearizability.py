@@ -1,0 +1,504 @@
+"""The search for a linearization.
+
+A *configuration* consists of a position in the history, the state of the model, the open operations that have not taken
+effect, and the operations of unknown outcome that have taken effect. An operation takes effect only when the next event
+completes an operation that has not yet taken effect ("just in time", Lowe 2017); every open operation is then a choice
+(Wing & Gong 1993).
+
+The search is depth first. For the operations of unknown outcome, it alternates between two orders:
+
+- *Greedy*: using such an operation costs as much as backtracking over a few completions. This finds a linearization of
+  a long history.
+- *Rounds*: no such operation takes effect in the first round, one does in the second, and so on. This is faster if
+  there is no linearization.
+
+If the model has `hints`, only the operations that they allow are tried. If they also say when those operations take
+effect, as etcd's revisions do, using them costs nothing, and the search is purely depth first.
+
+These reductions speed up the search without changing its answer:
+
+- Parts without common keys are searched separately (see `parts`).
+- An open read that is possible now takes effect at once: a linearization with the read at a later place remains valid
+  if the read is moved here. (This is not true for a write of the current value, which may change something later.)
+- Open operations with the same request and result are interchangeable, so only the first to complete is tried.
+- A configuration is skipped if an otherwise equal one has used only a subset of its operations of unknown outcome,
+  because it can do nothing new. The rounds find the configuration with the smaller set first.
+- `Model.simplified` drops writes of unknown outcome that no client observed, and gives observed writes a deadline.
+
+Two shortcuts can end a long search of a register's history: `Model.unique_values` and `Model.is_plainly_stale`.
+
+Operations with a result are called *known*; the others, which timed out or crashed their client, *unknown*. Sets of
+operations are integers with a bit for each, because the search hashes and compares millions of them.
+"""
+
+import math
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from heapq import heappop, heappush
+from itertools import count
+
+from raftproof.common.budget import Budget
+from raftproof.common.errors import ModelError
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.models.base import Model, State
+from raftproof.judging.history.unique_values import UniqueValues
+from raftproof.judging.history.values import distinct
+
+CONFIGURATIONS_PER_CHECK = 256
+"""The number of configurations that the search visits between two checks of the time and memory limits."""
+
+FIRST_TURN_SIZE = 256
+"""The number of configurations in each group's first turn in `search_all`. Each later turn is twice as long."""
+
+PRICE = 8
+"""In the greedy order, an operation of unknown outcome costs as much as this many completions."""
+
+DELAY = 16
+"""The extra cost, in completions, of an operation of unknown outcome that enables no open operation at once."""
+
+GREEDY_STEPS = 10_000
+"""After this many configurations without progress, the greedy order chooses only every fourth configuration."""
+
+MAX_FURTHEST = 64
+"""Number of configurations at the furthest event that are kept for the report."""
+
+INITIAL_STATE = 0
+"""The number of the model's initial state."""
+
+IMPOSSIBLE = -1
+"""Used instead of a state's number when the model does not allow a step."""
+
+
+@dataclass(slots=True, eq=False)
+class SearchConfiguration:
+    """A point of the search. The first four fields decide its future; the last two record how it was reached.
+
+    Attributes:
+        position: How many completions the search has passed. The operations of these completions have all taken effect.
+        pending: The open known operations that have not taken effect. Bit `n` is the operation of completion
+            `position + n`, so the integer stays small in a long history. Bit 0 is always set.
+        state: The number of the model's state, see `ModelSteps`.
+        used: The unknown operations that have taken effect. Bit `n` is the nth of them in order of invocation.
+        call: The operation that took effect last; None at the start.
+        parent: The configuration before that operation; None at the start.
+    """
+
+    position: int
+    pending: int
+    state: int
+    used: int
+    call: ClientCall | None
+    parent: "SearchConfiguration | None" = field(repr=False)
+
+    def order(self) -> tuple[ClientCall, ...]:
+        """Return the operations that have taken effect, the earliest first."""
+        calls = []
+        configuration = self
+        while configuration.call and configuration.parent:
+            calls.append(configuration.call)
+            configuration = configuration.parent
+        return tuple(reversed(calls))
+
+
+class ModelSteps:
+    """Numbers the states of a model and caches its steps, for all searches of one history.
+
+    The search takes the same step from the same state many times. With this cache, the model computes each step once.
+    """
+
+    def __init__(self, model: Model) -> None:
+        self.model = model
+        self.states: list[State] = []
+        self._numbers: dict[Hashable, int] = {}
+        self._effects: dict[Hashable, Effect] = {}
+        self.number(model.initial())
+
+    def number(self, state: State) -> int:
+        """Return the number of a state. States that the model cannot tell apart share a number."""
+        try:
+            number = self._numbers.setdefault(self.model.observable(state), len(self.states))
+        except TypeError as error:
+            raise ModelError(f"{self.model.name} has a state that is not hashable: {state!r}") from error
+        if number == len(self.states):
+            self.states.append(state)
+        return number
+
+    def effect(self, call: ClientCall) -> "Effect":
+        """Return the effect of an operation. Operations with the same request and result share one object."""
+        request = call.operation
+        label = (request.function, distinct(request.key), distinct(request.value), distinct(call.result))
+        if label not in self._effects:
+            self._effects[label] = Effect(self, call, number=len(self._effects))
+        return self._effects[label]
+
+
+class Effect(dict[int, int]):
+    """Maps the state before an operation to the state after it, or to IMPOSSIBLE if the model forbids its result.
+
+    This is a dictionary, not a function, so that a step that was computed before costs only a lookup.
+    """
+
+    __slots__ = ("_call", "_steps", "is_read", "number")
+
+    def __init__(self, steps: ModelSteps, call: ClientCall, number: int) -> None:
+        self._steps = steps
+        self._call = call
+        self.number = number
+        self.is_read = steps.model.is_read(call.operation, call.result)
+
+    def __missing__(self, before: int) -> int:
+        steps = self._steps
+        operation = self._call.operation
+        state = steps.model.step(steps.states[before], operation, self._call.result)
+        after = IMPOSSIBLE if state is None else steps.number(state)
+        if self.is_read and after not in (before, IMPOSSIBLE):
+            raise ModelError(f"{steps.model.name}: is_read returns True for {operation}, but it changes the state")
+        self[before] = after
+        return after
+
+
+@dataclass(slots=True)
+class EqualWrites:
+    """Unknown operations with the same request. `members` is their bit set, as in `SearchConfiguration.used`."""
+
+    effect: Effect
+    members: int = 0
+
+
+@dataclass(frozen=True)
+class SearchResult:
+    """The result of a search.
+
+    Attributes:
+        linearizable: The answer; None if the search has not ended.
+        furthest: Some of the configurations that have passed the most completions.
+        blocked: If there is no linearization: the first operation whose completion no configuration passes.
+        configurations: How many configurations the search has in memory.
+        inconclusive_reason: The limit that stopped the search, or "".
+        is_searched: False if `UniqueValues` gave the answer. Only the `order` of `furthest` is then meaningful.
+    """
+
+    linearizable: bool | None
+    furthest: Sequence[SearchConfiguration] = field(repr=False, compare=False)
+    blocked: ClientCall | None = None
+    configurations: int = 0
+    inconclusive_reason: str = ""
+    is_searched: bool = True
+
+    @cached_property
+    def order(self) -> tuple[ClientCall, ...]:
+        """A linearization or, if none was found, one of the longest partial linearizations."""
+        return max((configuration.order() for configuration in self.furthest), key=len, default=())
+
+    def states(self, model: Model) -> Iterator[State]:
+        """Yield some of the states that are possible before the blocked completion."""
+        # The steps are repeated, because one number may stand for several states, see `Model.observable`.
+        by_state = {configuration.state: configuration for configuration in self.furthest}
+        for configuration in by_state.values():
+            state = model.initial()
+            for call in configuration.order():
+                state = model.step(state, call.operation, call.result)
+            yield state
+
+
+def search(
+    calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
+) -> SearchResult:
+    """Search for a linearization. Without a limit, the answer is exact."""
+    return search_all([calls], steps, budget, max_configurations)[0]
+
+
+def search_all(
+    groups: Sequence[Sequence[ClientCall]], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
+) -> list[SearchResult]:
+    """Search for a linearization of each group, and stop early if a group turns out not to be linearizable.
+
+    The searches take turns, so that a difficult group does not delay the rejection of another group.
+    `max_configurations` is the limit for all groups together.
+    """
+    unfinished = {number: LinearizationSearch(calls, steps, budget) for number, calls in enumerate(groups)}
+    results: dict[int, SearchResult] = {}
+    left = math.inf if max_configurations is None else max_configurations
+    turn_size = FIRST_TURN_SIZE
+    while unfinished:
+        for number, one_search in list(unfinished.items()):
+            before = one_search.configurations
+            # Even an easy group needs a configuration for each operation. It should finish in its first turn.
+            result = one_search.resume(min(turn_size + len(groups[number]), before + left))
+            if result.linearizable is None and not result.inconclusive_reason:
+                result = one_search.with_shortcuts(result)
+            results[number] = result
+            left -= one_search.configurations - before
+            if result.linearizable is not None or result.inconclusive_reason:
+                del unfinished[number]
+        if left <= 0 or any(result.linearizable is False for result in results.values()):
+            break
+        turn_size *= 2
+    for number in unfinished:
+        results[number] = replace(results[number], inconclusive_reason=f"max_configurations={max_configurations}")
+    return list(results.values())
+
+
+Candidates = tuple[int, int, Iterator[SearchConfiguration]]
+"""A heap item: a cost, a decreasing serial number that breaks ties, and the successors of one configuration."""
+
+
+class LinearizationSearch:
+    """A resumable search for a linearization of `calls`, which must be in the order of their invocations."""
+
+    def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
+        self._calls = calls
+        self._steps = steps
+        self._budget = budget
+        self._originals = {call.number: call for call in calls}
+        self._simplified = calls = steps.model.simplified(calls)
+        self._known = sorted((call for call in calls if call.completed is not None), key=lambda call: call.end)
+        self._unknown = [call for call in calls if call.completed is None]
+        self._effects = [steps.effect(call) for call in self._known]
+        self._unknown_writes = equal_writes(self._unknown, steps)
+        self._hints = steps.model.hints(calls) if self._unknown_writes else None
+        self._opened_at = opened_operations(self._known)
+        # By position: how many unknown operations were invoked before the next completion.
+        invocations = [call.invoked for call in self._unknown]
+        self._unknown_count_at = [bisect_left(invocations, call.end) for call in self._known]
+
+        # For each (position, pending, state), the values of `used` with which the search has reached it.
+        self._seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
+        self._rounds: list[Candidates] = []
+        self._greedy: list[Candidates] = []
+        self._serials = count(0, -1)
+        self._reachable = self._explore_forced() if self._hints and self._hints.are_forced else self._explore()
+        self._progress_at = 0  # the number of configurations when the furthest position was reached
+        self._furthest: list[SearchConfiguration] = []
+        self._furthest_position = 0
+        self.configurations = 0
+
+    def resume(self, max_configurations: float) -> SearchResult:
+        """Continue until the search is decided, has this many configurations, or reaches a limit of the budget."""
+        furthest = self._furthest
+        end = len(self._known)
+        while self.configurations < max_configurations:
+            if self.configurations % CONFIGURATIONS_PER_CHECK == 0:
+                limit = self._budget.limit_reached(self.configurations, 0, self._furthest_position, end)
+                if limit:
+                    return SearchResult(
+                        None, furthest, configurations=self.configurations, inconclusive_reason=limit.text
+                    )
+            found = next(self._reachable, None)
+            if found is None:
+                return self._not_linearizable()
+            self.configurations += 1
+            if found.position < self._furthest_position:
+                continue
+            if found.position > self._furthest_position:
+                self._furthest_position = found.position
+                self._progress_at = self.configurations
+                furthest.clear()
+            if len(furthest) < MAX_FURTHEST:
+                furthest.append(found)
+            if found.position == end:
+                return SearchResult(True, furthest, configurations=self.configurations)
+        return SearchResult(None, furthest, configurations=self.configurations)
+
+    def _not_linearizable(self) -> SearchResult:
+        rest = (self._originals[call.number] for call in self._known[self._furthest_position :])
+        blocked = next(call for call in rest if call.completed is not None)
+        return SearchResult(False, self._furthest, blocked, configurations=self.configurations)
+
+    def with_shortcuts(self, undecided: SearchResult) -> SearchResult:
+        """Return the result of a shortcut for registers if one decides the history, and otherwise `undecided`."""
+        if self._unique_values:
+            order = self._unique_values.linearization()
+            blocked = None if order is not None else self._unique_values.first_impossible()
+            if blocked:
+                order = self._unique_values.linearization(until=blocked.end - 1)
+            end = SearchConfiguration(0, 0, INITIAL_STATE, 0, None, None)
+            for call in order or ():
+                end = SearchConfiguration(0, 0, INITIAL_STATE, 0, call, end)
+            return SearchResult(blocked is None, [end], blocked, is_searched=False)
+        if self._steps.model.is_plainly_stale(self._known[self._furthest_position], self._simplified):
+            return self._not_linearizable()
+        return undecided
+
+    @cached_property
+    def _unique_values(self) -> UniqueValues | None:
+        return self._steps.model.unique_values(self._calls)
+
+    def _explore(self) -> Iterator[SearchConfiguration]:
+        """Yield all reachable configurations, alternating between the greedy order and the order by rounds.
+
+        Each order has its own heap of iterators over steps. The heaps share these iterators, so no step is taken twice.
+        """
+        found: SearchConfiguration | None
+        found = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
+        self._is_new(found.position, found.pending, found.state, found.used)
+        while True:
+            if found:
+                yield found
+                self._push(self._known_steps(found, self._push_unknown_steps), found.position, found.used.bit_count())
+            stuck = self.configurations - self._progress_at
+            heap = self._greedy if self._unknown_writes and (stuck < GREEDY_STEPS or stuck % 4 == 0) else self._rounds
+            if not heap:
+                return
+            found = next(heap[0][-1], None)  # anything this iterator pushes costs more, so the iterator stays on top
+            if found is None:
+                heappop(heap)
+
+    def _explore_forced(self) -> Iterator[SearchConfiguration]:
+        """Yield all reachable configurations, depth first."""
+        first = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
+        stack: list[Iterator[SearchConfiguration]] = [iter([first])]
+        while stack:
+            found = next(stack[-1], None)
+            if found is None:
+                stack.pop()
+            else:
+                yield found
+                stack.append(self._known_steps(found, lambda before: stack.insert(-1, self._unknown_steps(before))))
+
+    def _push_unknown_steps(self, before: SearchConfiguration) -> None:
+        if self._unknown_writes:
+            unknown = before.used.bit_count() + 1
+            self._push(self._unknown_steps(before), before.position, unknown, DELAY)
+            heappush(
+                self._greedy, (PRICE * unknown - before.position, next(self._serials), self._helpful_steps(before))
+            )
+
+    def _push(self, steps: Iterator[SearchConfiguration], position: int, unknown: int, delay: int = 0) -> None:
+        serial = next(self._serials)
+        heappush(self._rounds, (unknown, serial, steps))
+        if self._unknown_writes:
+            heappush(self._greedy, (PRICE * unknown + delay - position, serial, steps))
+
+    def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:
+        """Return whether a configuration is new, and record it if so.
+
+        It is not new if the search has already reached the same position, pending operations and state with a subset of
+        the unknown operations in `used`.
+        """
+        # This takes the fields, not the record, because most candidates are not new and need no record.
+        key = (position, pending, state)
+        others = self._seen.get(key, ())
+        for other in others:
+            if (other & used) == other:
+                return False
+        self._seen[key] = (*others, used)
+        return True
+
+    def _known_steps(
+        self, before: SearchConfiguration, postpone_unknown: Callable[[SearchConfiguration], None]
+    ) -> Iterator[SearchConfiguration]:
+        """Yield the new configurations in which one more open known operation has taken effect.
+
+        The operations are tried in the order of their completions. If a read is possible now, only that read is tried.
+        Otherwise, this method also calls `postpone_unknown`, which schedules the unknown operations for later.
+        """
+        state = before.state
+        choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
+        rest = before.pending
+        while rest:
+            bit = (rest & -rest).bit_length() - 1  # the lowest set bit
+            rest &= rest - 1
+            effect = self._effects[before.position + bit]
+            if not effect.is_read:
+                choices.setdefault(effect.number, bit)
+            elif effect[state] == state:
+                choices = {effect.number: bit}  # a possible read is the only choice, even in later rounds
+                break
+        else:
+            postpone_unknown(before)
+
+        for bit in choices.values():
+            number = before.position + bit
+            after = self._effects[number][state]
+            if after == IMPOSSIBLE:
+                continue
+            position = before.position
+            pending = before.pending ^ (1 << bit)
+            while not pending & 1:  # pass each completion whose operation has taken effect
+                position += 1
+                pending = (pending >> 1) | self._opened_at[position]
+            if self._is_new(position, pending, after, before.used):
+                call = self._originals[self._known[number].number]
+                yield SearchConfiguration(position, pending, after, before.used, call, before)
+
+    def _helpful_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
+        """Yield the new configurations in which one more unknown operation has taken effect and was helpful.
+
+        An unknown operation is helpful if it enables an open operation that is impossible in `before`.
+        """
+        pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
+        blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
+        if blocked:
+            yield from self._unknown_steps(before, blocked)
+
+    def _unknown_steps(
+        self, before: SearchConfiguration, blocked: Sequence[Effect] = ()
+    ) -> Iterator[SearchConfiguration]:
+        """Yield the new configurations in which one more unknown operation has taken effect.
+
+        If `blocked` is given, yield only the configurations in which at least one of those effects is possible.
+        """
+        invoked = (1 << self._unknown_count_at[before.position]) - 1
+        unused = invoked & ~before.used
+        for writes in self._hinted(before, unused) if self._hints else self._unknown_writes:
+            free = unused & writes.members
+            if not free:
+                continue
+            after = writes.effect[before.state]
+            if after in (before.state, IMPOSSIBLE) or (blocked and all(each[after] == IMPOSSIBLE for each in blocked)):
+                continue
+            # These equal writes have all been invoked, so any of them will do. With hints, take the latest write,
+            # because the hints prefer recent writes and must see that the write they chose has been used.
+            chosen = 1 << (free.bit_length() - 1) if self._hints else free & -free
+            used = before.used | chosen
+            if self._is_new(before.position, before.pending, after, used):
+                call = self._originals[self._unknown[chosen.bit_length() - 1].number]
+                yield SearchConfiguration(before.position, before.pending, after, used, call, before)
+
+    def _hinted(self, before: SearchConfiguration, unused: int) -> list[EqualWrites]:
+        assert self._hints is not None
+        groups: dict[int, EqualWrites] = {}
+
+        def latest_unused() -> Iterator[ClientCall]:
+            for writes in self._unknown_writes:
+                if free := unused & writes.members:
+                    call = self._unknown[free.bit_length() - 1]
+                    groups[call.number] = writes
+                    yield call
+
+        pending = [self._known[before.position + bit] for bit in bits_of(before.pending)]
+        allowed = self._hints.next_writes(self._steps.states[before.state], latest_unused(), pending)
+        return [groups[call.number] for call in allowed]
+
+
+def bits_of(number: int) -> Iterator[int]:
+    while number:
+        yield (number & -number).bit_length() - 1
+        number &= number - 1
+
+
+def opened_operations(known: Sequence[ClientCall]) -> list[int]:
+    """Return, for each position, the set of operations that become open at that position.
+
+    Each set is encoded as in `SearchConfiguration.pending`. `known` must be sorted by completion.
+    """
+    completions = [call.end for call in known]
+    opened = [0] * len(known)
+    for number, call in enumerate(known):
+        position = bisect_left(completions, call.invoked)
+        opened[position] |= 1 << (number - position)
+    # A sentinel that never takes effect stops the search at the end of the history.
+    return [*opened, 1]
+
+
+def equal_writes(unknown: Sequence[ClientCall], steps: ModelSteps) -> list[EqualWrites]:
+    """Group unknown operations by their requests. Reads are skipped: without a result, they explain nothing."""
+    groups: dict[int, EqualWrites] = {}
+    for number, call in enumerate(unknown):
+        effect = steps.effect(call)
+        if not effect.is_read:
+            groups.setdefault(effect.number, EqualWrites(effect)).members |= 1 << number
+    return list(groups.values())

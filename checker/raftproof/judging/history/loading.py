@@ -1,0 +1,278 @@
+"""Read a history, choose its model, and check that the model understands every operation.
+
+The checks are strict on purpose. A value that the model ignores could hide the very bug that the user looks for, so
+such a history is invalid, not accepted.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from copy import deepcopy
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, NamedTuple, cast
+
+from raftproof.common.errors import RECORDS, FormatError, UsageError
+from raftproof.common.lines import Lines, Record, RecordLines, open_lines
+from raftproof.common.saved_files import FileKind, explain_wrong_kind
+from raftproof.common.wording import listed, listed_briefly
+from raftproof.judging.history.catalogue import (
+    ALIASES,
+    FORMATS,
+    MODELS,
+    UNSUPPORTED_WORKLOADS,
+    HistoryFormat,
+    format_of,
+    require_no_trace,
+)
+from raftproof.judging.history.events import (
+    NO_OPERATIONS,
+    UNKNOWN,
+    ClientCall,
+    ClientEvent,
+    ClientHistory,
+    Unknown,
+    paired,
+)
+from raftproof.judging.history.formats import robustness
+from raftproof.judging.history.formats.folders import find_runs, history_file, unread_files
+from raftproof.judging.history.formats.jepsen import quoted
+from raftproof.judging.history.formats.json_lines import READS
+from raftproof.judging.history.models.base import Model, SingleValueModel
+from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
+from raftproof.judging.history.models.workloads.common import answered
+from raftproof.judging.history.refusals import Refusal, refusal_of
+from raftproof.judging.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
+
+RECORD_FORMATS = ("json", "jepsen-json")
+
+
+class ValueText(str):
+    """An initial value that is written in the format of its history."""
+
+
+class LoadedHistory(NamedTuple):
+    """A history, its format, and the model that is fitted to it."""
+
+    history: ClientHistory
+    format: HistoryFormat
+    model: Model
+
+
+def load(
+    source: str | Path | Iterable[ClientEvent | Record],
+    format: str | None,
+    model: str | Model | None,
+    initial: Any,
+    independent: bool | None,
+) -> LoadedHistory:
+    """Read a history, with the arguments of `judge_history`. Raises FormatError if it is invalid."""
+    if isinstance(source, str | Path):
+        loaded = read_file(source, format, model, independent)
+    else:
+        loaded = read_values(source, format, model, independent)
+    history = loaded.history
+    if not (history.events or history.other_processes or history.other_lines):
+        raise FormatError(history.name, 0, NO_OPERATIONS)
+    if initial is ARBITRARY or (type(initial) is ValueText and initial == ARBITRARY.value):
+        history.initial = UNKNOWN  # the argument overrides the file's header
+        try:
+            loaded = loaded._replace(model=with_unknown_start(loaded.model))
+        except ValueError as error:
+            raise FormatError(history.name, 0, f"invalid --initial {ARBITRARY.value}: {error}") from error
+    elif initial is not UNKNOWN:
+        try:
+            history.initial = loaded.format.value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
+        except ValueError as error:
+            problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
+            raise FormatError(history.name, 0, problem) from error
+    # Without the argument, an initial value can only come from the header in line 1.
+    line_of_initial = 1 if initial is UNKNOWN else 0
+    return loaded._replace(model=fitted(loaded.model, history, line_of_initial, is_chosen=model is not None))
+
+
+def read_file(
+    source: str | Path, given_format: str | None, given_model: str | Model | None, independent: bool | None
+) -> LoadedHistory:
+    source, *other_runs = find_runs(name := str(source))
+    if other_runs:
+        raise FormatError(name, 0, f"this folder contains {len(other_runs) + 1} runs: expected one, such as {source}")
+    if given_format in (None, "etcd-robustness") and os.path.isdir(source) and robustness.is_report(source):
+        history = ClientHistory(str(source), doubts=unread_files(Path(source)))
+        return with_model(
+            history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
+        )
+    path = history_file(Path(source), given_format) if os.path.isdir(source) else source
+    with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:
+        history = ClientHistory(lines.name, independent=independent)
+        if os.path.isdir(source):
+            history.doubts += unread_files(Path(source))
+        return read_lines(lines, history, given_format, given_model)
+
+
+def read_lines(
+    lines: Lines, history: ClientHistory, given_format: str | None, given_model: str | Model | None
+) -> LoadedHistory:
+    # A text log quotes the output of other programs in any encoding, possibly in the line that reveals the format.
+    lines.tolerates_invalid_bytes = True
+    if not lines.peek():
+        raise lines.error(NO_OPERATIONS, 0)
+    require_no_trace(lines)
+    format = given_format or format_of(lines)
+    lines.tolerates_invalid_bytes = format == "text"
+    if lines.decoding_error and not lines.tolerates_invalid_bytes:
+        raise lines.decoding_error
+    if not given_format:
+        history.assumptions.append(f"the format is {format}, as detected from the first line")
+    try:
+        return with_model(history, FORMATS[format].read(lines, history), format, given_model)
+    except FormatError as error:
+        hint = "" if given_format else f" (read as --format {format})"
+        raise lines.error(error.what + hint, error.line) from None
+
+
+def read_values(
+    source: Iterable[ClientEvent | Record], format: str | None, model: str | Model | None, independent: bool | None
+) -> LoadedHistory:
+    """Read a history that is in memory, either as events or as the records of a JSON format."""
+    values = list(source)
+    if all(isinstance(value, ClientEvent) for value in values):
+        given = cast(list[ClientEvent], values)
+        events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in given)
+        return with_model(ClientHistory("events"), events, format or "edn", model)
+    if format not in (None, *RECORD_FORMATS):
+        raise UsageError(f"invalid format {format!r} for records: expected {listed(RECORD_FORMATS, 'or')}")
+    return read_lines(RecordLines(values), ClientHistory(RECORDS, independent=independent), format, model)
+
+
+def with_model(
+    blank: ClientHistory, events: Iterable[ClientEvent], format: str, given_model: str | Model | None
+) -> LoadedHistory:
+    """Add events to a history. By default, the model is that of the format, or else the only one that fits."""
+    model = model_of(given_model, format)
+    if given_model is not None:
+        return LoadedHistory(paired(blank, with_refusals(events, model, blank)), FORMATS[format], model)
+    events = list(events)  # a model decides what failures mean, so another one needs the events again
+    history = deepcopy(blank)
+    paired(history, with_refusals(events, model, history))
+    names = fitting_models(history) if any(unsupported(model, history)) else []
+    if "rw-register" in names:  # multi-register fits too, but is only needed if values repeat
+        name, values = ("rw-register", "unique") if has_unique_writes(history) else ("multi-register", "repeated")
+        blank.assumptions.append(f"the model {name}, because these transactions write {values} values")
+        return with_model(blank, events, format, name)
+    if names == ["counter", "set"] and answered(history.calls, "read"):
+        blank.assumptions.append("the model counter, because numbers are added and every read returns nil")
+        return with_model(blank, events, format, "counter")
+    if len(names) == 1:
+        blank.assumptions.append(f"the model {names[0]}, because no other model supports these operations")
+        return with_model(blank, events, format, names[0])
+    return LoadedHistory(history, FORMATS[format], model)
+
+
+def has_unique_writes(history: ClientHistory) -> bool:
+    try:
+        MODELS["rw-register"]("").fitted(history)
+    except FormatError:
+        return False
+    return True
+
+
+def unknown_workload(history: ClientHistory, default: Model) -> FormatError:
+    """Return the error for a history whose model cannot be detected, because several models fit, or none."""
+    if fitting := fitting_models(history):
+        return FormatError(history.name, 0, f"the workload is ambiguous: choose --model {listed(fitting, 'or')}")
+    functions = set(history.attempted)
+    models = [default, *(create("") for create in MODELS.values())]
+    closest = max(models, key=lambda model: (len(functions & model.functions), next(unsupported(model, history))[0]))
+    line, problem = next(unsupported(closest, history))
+    if functions <= closest.functions:
+        reason = f"unknown workload or invalid operation; the closest model is {closest.name}: {problem}"
+        return FormatError(history.name, line, reason)
+    names = listed_briefly([quoted(function) for function in sorted(functions)], most=8)
+    operations = f"the operation {names}" if len(functions) == 1 else f"the operations {names} together"
+    for workload, known in UNSUPPORTED_WORKLOADS.items():
+        if functions <= known:
+            reason = f"unknown workload {workload}: no model supports {operations}; use Maelstrom's own checker"
+            return FormatError(history.name, 0, reason)
+    return FormatError(history.name, line, f"unknown workload: no model supports {operations}")
+
+
+def fitting_models(history: ClientHistory) -> list[str]:
+    return [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
+
+
+def model_of(model: str | Model | None, format: str) -> Model:
+    if isinstance(model, Model):
+        return model
+    name = model or FORMATS[format].model
+    return MODELS[ALIASES.get(name, name)](format)
+
+
+def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events, with a result in place of each failure whose reason shows the state of the store."""
+    results = model.refusals()
+    for event in events:
+        refusal = refusal_of(event.error) if event.type == "fail" else None
+        if refusal and (event.function, refusal) in results:
+            history.refused += 1
+            yield replace(event, type="ok", result=results[event.function, refusal])
+        else:
+            yield event
+
+
+def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen: bool) -> Model:
+    """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
+    for line, problem in unsupported(model, history):
+        if not is_chosen:
+            raise unknown_workload(history, model)
+        others = fitting_models(history)
+        advice = (
+            f"these models support its operations: {', '.join(others)}"
+            if others
+            else "no model supports all its operations"
+        )
+        raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
+    try:
+        return model.fitted(history)
+    except FormatError:
+        raise
+    except ValueError as error:
+        raise FormatError(history.name, line_of_initial, f"invalid initial value: {error}") from error
+
+
+def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
+    """Yield the line and the problem of the first operation that a model does not support.
+
+    If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
+    """
+    written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
+    if isinstance(model, UnknownStart):
+        written.update(COLLECTIONS)
+    for call in (*history.calls, *history.failed):
+        if call.operation.function not in model.functions:
+            yield call.line, f"it does not support the operation {call.operation.function!r}"
+        try:
+            model.check(call.operation, call.result)
+            require_nothing_ignored(model, call)
+        except ValueError as error:
+            yield call.completion_line or call.line, str(error)
+        value: Any = call.operation.value
+        is_pair = call.operation.function == "cas" and isinstance(value, tuple)
+        written.update(map(type, value if is_pair else (value,)))
+    for call in history.calls:
+        value = model.seen(call.operation, call.result)
+        if isinstance(value, COLLECTIONS) and type(value) not in written:
+            yield call.completion_line, f"it does not support the result {quoted(text_of(value))} without its write"
+
+
+def require_nothing_ignored(model: Model, call: ClientCall) -> None:
+    """Raise ValueError if an operation has an argument or a result at which the model does not look."""
+    function = call.operation.function
+    value = call.operation.value
+    if function in model.without_value and value is not None:
+        raise ValueError(f"expected no value of {function}, not {short_text(value)}")
+    if call.is_stale and function not in READS and not model.is_read(call.operation, UNKNOWN):
+        raise ValueError(f"only a read may be stale, not {function}")
+    has_result = not isinstance(call.result, Refusal | Unknown | None)
+    is_acknowledgement = call.result is True or (name_of(call.result) or "").lower() == "ok" or same(call.result, value)
+    if function in model.blind and has_result and not is_acknowledgement:
+        raise ValueError(f"expected no result of {function}, not {short_text(call.result)}")

@@ -1,0 +1,599 @@
+"""Models of stores: the interface, the register and the key-value store."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from typing import Any, ClassVar, NamedTuple, Protocol
+
+from raftproof.judging.history.events import (
+    SILENT,
+    UNKNOWN,
+    ClientCall,
+    ClientHistory,
+    Operation,
+    Unknown,
+    with_deadlines,
+    with_unseen_alike,
+)
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.refusals import Refusal
+from raftproof.judging.history.unique_values import UniqueValues
+from raftproof.judging.history.values import ResultAtRevision, distinct, same, short_text, text_of, to_hashable
+
+State = Hashable
+
+StepCounter = Callable[[int], None]
+"""A callback that counts steps of work against the limit on configurations, and raises LimitError at any limit."""
+
+LINEARIZABLE = "linearizable"
+SEQUENTIAL = "sequential"
+INVARIANTS = "invariants"
+FINAL_READS = "final-reads"
+
+MIN_LOST_WRITES = 3
+"""This many unsuccessful writes suggest that the store has no quorum. A few writes fail even in a healthy store."""
+
+
+def require(is_valid: object, expected: str, value: Any) -> None:
+    """Raise ValueError unless `is_valid` is true or `value` is UNKNOWN. This is a helper for `Model.check`."""
+    if not is_valid and value is not UNKNOWN:
+        raise ValueError(f"expected {expected}, not {short_text(value)}")
+
+
+class SearchHints(Protocol):
+    """Restrictions on when writes of unknown outcome may take effect, derived from the results in a history."""
+
+    are_forced: bool
+    """Whether the results fix how many of these writes take effect, and when, so the search need not try fewer."""
+
+    def next_writes(
+        self, state: State, unused: Iterable[ClientCall], pending: Sequence[ClientCall]
+    ) -> list[ClientCall]:
+        """Return those of the `unused` writes that may take effect in a state, the likeliest first.
+
+        If the history has a linearization, it must also have one that uses only the returned writes. `pending` lists
+        the open operations that have a result and have not taken effect.
+        """
+        ...
+
+
+class KeySpan(Protocol):
+    """A range of keys that one operation reads."""
+
+    def covers(self, key: Any) -> bool: ...
+
+
+class AllKeys:
+    """The span of an operation that reads the whole store."""
+
+    def covers(self, key: Any) -> bool:
+        return True
+
+
+ALL_KEYS = AllKeys()
+
+
+class KeyAccess(NamedTuple):
+    """The keys whose values an operation revealed, and the keys that it wrote without revealing their values."""
+
+    read: Sequence[Hashable] = ()
+    written: Sequence[Hashable] = ()
+    spans: Sequence[KeySpan] = ()
+
+
+class Model:
+    """The sequential behaviour of a store. Derive your own models from this class.
+
+    A model must define `functions`, `initial` and `step`. The other methods validate the input or speed up the search.
+    A model must have no mutable state, because `step` is treated as a pure function and its results are cached.
+
+    Examples:
+        >>> from raftproof.judging.history import ClientEvent, judge_history
+        >>> class Tickets(Model):
+        ...     functions = frozenset({"take"})
+        ...
+        ...     def initial(self):
+        ...         return 1
+        ...
+        ...     def step(self, state, operation, result):
+        ...         return state + 1 if result in (state, UNKNOWN) else None
+        >>> events = [ClientEvent("invoke", 0, "take"), ClientEvent("ok", 0, "take", result=2)]
+        >>> judge_history(events, model=Tickets()).verdict
+        'reject'
+    """
+
+    name: ClassVar[str] = "a model"
+    functions: ClassVar[frozenset[str]] = frozenset()
+    """The names of the operations that the model supports, such as "read" and "write"."""
+
+    consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL)
+    """The consistency models that can be checked. The first one is the default."""
+
+    needs_search: bool = True
+    """Whether checking a history requires a search for a linearization. False if `anomalies` finds all violations."""
+
+    without_value: ClassVar[frozenset[str]] = frozenset()
+    """The names of the operations that take no argument, such as "read". A history must not pass them a value."""
+
+    blind: ClassVar[frozenset[str]] = frozenset()
+    """The names of the operations whose results `step` ignores, such as "write". A history that records a result for
+    such an operation is invalid, unless the result is just an acknowledgement, such as "ok"."""
+
+    together: str = ""
+    """The reason why this model cannot check each key separately, or "" if it can."""
+
+    search_cost: int = 1
+    """How expensive a search step is with this model, compared with the `Register` model, whose cost is 1. The higher
+    the cost, the fewer steps the checker spends on shrinking a counterexample."""
+
+    def initial(self) -> State:
+        """Return the initial state. States must be hashable and immutable."""
+        raise NotImplementedError
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        """Apply an operation to `state` and return the next state, or None if `result` is impossible in `state`.
+
+        `result` is the recorded response. If `result` is UNKNOWN, any response is possible.
+        """
+        raise NotImplementedError
+
+    def keys(self, operation: Operation) -> Iterable[Hashable] | None:
+        """Return the keys that an operation reads or writes, or None if it may touch every key.
+
+        The checker splits a history into groups of operations that share no key, and checks each group separately from
+        the initial state (P-compositionality: Horn & Kroening 2015).
+        """
+        return (operation.key,)
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        """Return True if `operation` cannot change the state when it returns `result`.
+
+        The search uses this method to save work.
+        """
+        return False
+
+    def observable(self, state: State) -> Hashable:
+        """Return a value that identifies a state, leaving out any details that clients cannot observe.
+
+        The search treats two states as the same if this method returns equal values for them. Return equal values only
+        for states that allow the same sequences of operations.
+        """
+        return distinct(state)
+
+    def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
+        """Return a variant of this model that checks `calls` faster, or None if there is no such variant.
+
+        The checker tries the variant first. The variant may reject a valid history, so after a rejection, the checker
+        searches again with the original model.
+        """
+        return None
+
+    def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
+        """Return hints that speed up the search, or None if this model has no hints.
+
+        A write with an unknown outcome could take effect at any time. The hints narrow down the possible times.
+        """
+        return None
+
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Return `calls` with irrelevant writes removed, so that counterexamples are shorter.
+
+        A write is irrelevant if its outcome is unknown and it is not needed to explain the result of any other call.
+        """
+        return calls
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Return a simplified version of `calls` that is faster to search.
+
+        The result must be linearizable if and only if `calls` is, and each call must keep its `number`.
+        """
+        return self.without_unseen_writes(calls)
+
+    def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
+        """Return whether `call` observed a value that it clearly could not have seen.
+
+        Either no operation wrote the value, or the value had already been overwritten when the call began.
+        """
+        return False
+
+    def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
+        """Return the calls as a `UniqueValues` object, which can be checked quickly, or None if they do not qualify.
+
+        The calls qualify if they are all reads and writes of one register, and no value is written twice.
+        """
+        return None
+
+    def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """Yield the violations that can be found without searching for a linearization.
+
+        The checker reports only the first violation.
+        """
+        return iter(())
+
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        """Explain why the history has too little evidence for an "accept" verdict. Return "" if it has enough.
+
+        For example, if every operation timed out, the history contains no violation, but even a store that loses all
+        its data could have produced that history. The verdict is then "inconclusive".
+        """
+        answered: list[Any] = [call for call in history.calls if call.completed is not None]
+        ends = [call.completed for call in answered if self.observes(call)]
+        if not ends:
+            return "no completed operation shows the state of the store"
+        if len(answered) == history.refused:
+            return "no operation succeeded"
+        calls = (*history.calls, *history.failed)
+        last_observation = max(ends)
+        first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
+        is_lost_later = any(call.invoked > last_observation and call.completed is None for call in calls)
+        if last_observation < first_write and is_lost_later:
+            return "operations began to fail or time out before any client saw the effect of a write"
+        lost_writes = sum(call.completed is None and not self.is_read(call.operation, UNKNOWN) for call in calls)
+        if lost_writes >= MIN_LOST_WRITES and all(map(self.shows_no_write, answered)):
+            return "no write was acknowledged or seen"
+        return ""
+
+    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        """Yield short descriptions of what this model could not check in the history.
+
+        If the history is accepted, the report lists these descriptions with the verdict.
+        """
+        return iter(())
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        """Return which keys a completed operation read, and which keys it wrote.
+
+        The checker uses this information to find keys that were written but never read afterwards.
+        """
+        if call.is_stale or self.observes(call):
+            keys = self.keys(call.operation)
+            return KeyAccess(spans=[ALL_KEYS]) if keys is None else KeyAccess(read=list(keys))
+        return KeyAccess(written=[] if isinstance(call.result, Refusal) else list(self.keys(call.operation) or ()))
+
+    def shows_no_write(self, call: ClientCall) -> bool:
+        """Return whether a completed operation is a read whose result matches the model's initial state."""
+        is_read = self.is_read(call.operation, call.result)
+        return is_read and self.step(self.initial(), call.operation, call.result) is not None
+
+    def observes(self, call: ClientCall) -> bool:
+        """Return whether the outcome of a completed operation depends on the state."""
+        if call.is_stale:  # a stale read may always return the initial state, so that result shows nothing
+            return self.step(self.initial(), call.operation, call.result) is None
+        function = call.operation.function
+        return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        """Return a table that translates the store's refusals, such as "not found", into results for `step`.
+
+        The table maps each pair (operation name, `Refusal`) to the value that `step` receives as its `result` argument.
+        """
+        return {}
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        """Return, for each read in `stale`, the earliest position in the history at which the read could take effect.
+
+        These reads are allowed to return stale data, so the checker lets them take effect before they were invoked.
+        """
+        # Negative positions precede all events, and differ from each other like those of real events.
+        return range(-len(stale), 0)
+
+    def check(self, operation: Operation, result: Any) -> None:
+        """Raise ValueError, with the reason, if an operation or its result is invalid."""
+
+    def seen(self, operation: Operation, result: Any) -> Hashable:
+        """Return the stored value that an operation observed, or UNKNOWN if `result` does not reveal it."""
+        return UNKNOWN
+
+    def with_initial_value(self, value: Any) -> "Model":
+        """Return a version of this model that starts from `value`. Raises ValueError if the model cannot do so."""
+        raise ValueError(f"the {self.name} model does not support an initial value")
+
+    def fitted(self, history: ClientHistory) -> "Model":
+        """Return a version of this model that is optimized for the given history.
+
+        The returned model starts from the history's initial value, and need not handle results that the history does
+        not contain. Raises ValueError for an invalid initial value.
+        """
+        return self if history.initial is UNKNOWN else self.with_initial_value(history.initial)
+
+    def assumptions(self) -> tuple[str, ...]:
+        """Return what this model assumes about the store, such as its initial value, as text for the report."""
+        return ()
+
+    def show(self, state: State) -> str:
+        """Return a state as text."""
+        return text_of(state)
+
+
+class SingleValueModel(Model):
+    """The base class of registers and key-value stores: one value, or one for each key.
+
+    `first` is the initial value. The supported functions are `write` or `put` v, `cas` [old new], and the read function
+    whose name is in `reads`. `unit` is the word that reports use for a key or register.
+
+    Keys are judged separately, so a state is the value of one key. It is wrapped in a tuple, because the value may be
+    None, which as a result of `step` means "impossible".
+    """
+
+    without_value = frozenset({"read", "get", "delete"})
+    blind = frozenset({"write", "put", "append"})
+    reads = ""
+    unit = ""
+    absent: Hashable | None = None
+
+    def __init__(self, first: Hashable | None = None) -> None:
+        self.first = first
+
+    def initial(self) -> State:
+        return (self.first,)
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        assert isinstance(state, tuple)
+        if result is Refusal.NOT_FOUND:
+            return state if same(state[0], self.absent) else None
+        match operation.function:
+            case "write" | "put":
+                return (operation.value,)
+            case "cas":
+                assert isinstance(operation.value, tuple)
+                expected, new = operation.value
+                matches = same(state, (expected,))
+                if result is not UNKNOWN and result is not matches:
+                    return None
+                return (new,) if matches else state
+        return state if result is UNKNOWN or same(state[0], result) else None
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == self.reads or result is False or result is Refusal.NOT_FOUND
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {
+            (self.reads, Refusal.NOT_FOUND): self.absent,
+            ("cas", Refusal.NOT_FOUND): Refusal.NOT_FOUND,
+            ("cas", Refusal.MISMATCH): False,
+            ("delete", Refusal.NOT_FOUND): False,
+        }
+
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Drop most of the writes whose outcome is unknown and whose value is not needed to explain any result.
+
+        A failed compare-and-set or a deletion may need some other value to be present, so one unneeded write is kept
+        per cas or deletion. The earliest writes are kept, because they can take effect whenever a later write can.
+
+        A subclass that changes the meaning of the operations must also override this method.
+        """
+        if not {call.operation.function for call in calls} <= {self.reads, "write", "put", "cas", "delete"}:
+            return calls
+        wanted = self._wanted_values(calls)
+        spare = sum(call.completed is not None and call.operation.function in ("cas", "delete") for call in calls)
+        kept = []
+        for call in calls:
+            function = call.operation.function
+            value: Any = call.operation.value
+            if call.completed is None and function == "cas" and wanted.isdisjoint(map(distinct, value)):
+                continue
+            if call.completed is None and function in ("write", "put") and distinct(value) not in wanted:
+                if not spare:
+                    continue
+                spare -= 1
+            kept.append(call)
+        return kept
+
+    def _is_register(self, calls: Sequence[ClientCall]) -> bool:
+        has_own_step = type(self).step not in (SingleValueModel.step, KeyValue.step)
+        return not has_own_step and all(
+            call.operation.function in (self.reads, "write", "put", "cas") for call in calls
+        )
+
+    def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
+        if not self._is_register(calls) or any(call.operation.function == "cas" for call in calls):
+            return None
+        reads = [call for call in calls if call.operation.function == self.reads]
+        found = UniqueValues(self.first, [call for call in calls if call.operation.function != self.reads], reads)
+        return found if found.are_unique else None
+
+    def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
+        value = self.seen(call.operation, call.result)
+        if value is UNKNOWN or not self._is_register(calls):
+            return False
+        writes = [each for each in calls if each.invoked < call.end and not self.is_read(each.operation, each.result)]
+        certain = [each for each in writes if each.result is not UNKNOWN and each.end < call.invoked]
+        overwritten_at = max((each.invoked for each in certain), default=None)
+        if overwritten_at is None and same(value, self.first):
+            return False
+        sources = (each for each in writes if same(value, self._written(each.operation)[0]))
+        return all(overwritten_at is not None and (each.completed or call.end) < overwritten_at for each in sources)
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Simplify the writes of unknown outcome, so that the search has fewer choices.
+
+        If such a write is the only source of a value, it must take effect before any operation observes that value.
+        Values that no operation observes are all treated as the same value.
+        """
+        if type(self).step not in (SingleValueModel.step, KeyValue.step) or all(call.completed for call in calls):
+            return calls
+        if not self._is_register(calls):
+            return self.without_unseen_writes(calls)
+        compared = {distinct(call.operation.value[0]) for call in calls if call.operation.function == "cas"}  # type: ignore[index]
+        compared |= {distinct(call.result) for call in calls} | {distinct(self.absent)}
+        calls = with_unseen_alike(
+            self.without_unseen_writes(calls), ("write", "put"), lambda value: distinct(value) in compared
+        )
+        seen = ((self.seen(call.operation, call.result), call) for call in calls)
+        return with_deadlines(calls, self._written, seen, initial=(self.first,))
+
+    def _written(self, operation: Any) -> Sequence[Hashable]:
+        if operation.function == self.reads:
+            return ()
+        return (operation.value[1] if operation.function == "cas" else operation.value,)
+
+    def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
+        """Return the values that results depend on, plus any value that could become one through an unknown cas."""
+        todo = [distinct(self.absent)]
+        sources: dict[Hashable, list[Hashable]] = {}  # maps a cas's new value to the values that it may replace
+        for call in calls:
+            if call.operation.function == "cas":
+                assert isinstance(call.operation.value, tuple)
+                expected, new = map(distinct, call.operation.value)
+                if call.completed is None:
+                    sources.setdefault(new, []).append(expected)
+                else:
+                    todo.append(expected)
+            elif call.operation.function == self.reads:
+                todo.append(distinct(call.result))
+        wanted = set()
+        while todo:
+            value = todo.pop()
+            wanted.add(value)
+            todo += sources.pop(value, [])
+        return wanted
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        """Place each stale read after the invocation of the first write of the value that it returned."""
+        if any(call.operation.function in ("append", "txn") for call in calls):
+            return super().earliest_positions(stale, calls)
+        written = {distinct(self.first): -1, distinct(self.absent): -1}
+        for call in calls:
+            value: Any = call.operation.value
+            written.setdefault(distinct(value[1] if call.operation.function == "cas" else value), call.invoked)
+        return [min(read.invoked, written.get(distinct(read.result), -1)) for read in stale]
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if isinstance(result, ResultAtRevision):
+            raise ValueError(f"the {self.name} model does not support revisions; use the model etcd")
+        if operation.function == "cas":
+            if not (isinstance(operation.value, tuple) and len(operation.value) == 2):
+                raise ValueError(f"cas needs [old new], not {text_of(operation.value)}")
+            if not isinstance(result, bool | Refusal | Unknown):
+                raise ValueError(f"the result of cas must be true or false, not {text_of(result)}")
+
+    def seen(self, operation: Operation, result: Any) -> Hashable:
+        """Return the value that a read returned or a successful compare-and-set expected, and otherwise UNKNOWN."""
+        if operation.function == self.reads:
+            return result  # type: ignore[no-any-return]
+        if operation.function == "cas" and result is True:
+            assert isinstance(operation.value, tuple)
+            return operation.value[0]  # type: ignore[no-any-return]
+        return UNKNOWN
+
+    def with_initial_value(self, value: Any) -> Model:
+        """Return a copy of this model in which every key starts with `value`."""
+        model = copy(self)
+        model.first = to_hashable(value)
+        return model
+
+    def assumptions(self) -> tuple[str, ...]:
+        return (f"a {self.unit} that was never written holds {text_of(self.first)}",)
+
+    def show(self, state: State) -> str:
+        assert isinstance(state, tuple)
+        return text_of(state[0])
+
+
+class Register(SingleValueModel):
+    """A register that supports the operations `read`, `write` and `cas` (compare-and-set).
+
+    The argument of `cas` is a pair [old new]. If operations have keys, each key is a separate register.
+
+    Args:
+        first: The initial value, which is nil by default.
+
+    Examples:
+        >>> model = Register(0)
+        >>> model.show(model.step(model.initial(), Operation("cas", value=(0, 5)), True))
+        '5'
+    """
+
+    name = "register"
+    functions = frozenset({"read", "write", "cas"})
+    reads = "read"
+    unit = "register"
+
+
+class KeyValue(SingleValueModel):
+    """A key-value store that supports the operations `get`, `put`, `append`, `delete` and `cas` (compare-and-set).
+
+    The argument of `append` is a string, and the argument of `cas` is a pair [old new].
+
+    Args:
+        absent: The value of a deleted or unwritten key: nil, or the empty string as in Porcupine's logs.
+
+    Examples:
+        >>> model = KeyValue("")
+        >>> print(model.show(model.step(model.initial(), Operation("append", "k", "a"), None)))
+        "a"
+    """
+
+    name = "keyvalue"
+    functions = frozenset({"get", "put", "append", "delete", "cas"})
+    reads = "get"
+    unit = "key"
+
+    def __init__(self, absent: Hashable | None = None) -> None:
+        super().__init__(absent)
+        self.absent = absent
+        self._compared: list[str] | None = None
+
+    def fitted(self, history: ClientHistory) -> Model:
+        """Return a copy of this model that is optimized for checking the given history.
+
+        The copy remembers every string that a `get` returned or a `cas` expected in that history. The method
+        `observable` uses these strings to speed up the search.
+        """
+        model: Any = copy(super().fitted(history))
+        calls: list[Any] = history.calls
+        compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
+        model._compared = sorted({value for value in (*compared, self.absent) if isinstance(value, str)})
+        return model  # type: ignore[no-any-return]
+
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Return `calls` with irrelevant writes removed.
+
+        A write is irrelevant if its outcome is unknown and its value was never observed by another operation.
+        """
+        writes = [call.operation for call in calls if call.operation.function != "get"]
+        has_appends = any(write.function == "append" for write in writes)
+        has_only_texts = all(write.function in ("put", "append") and isinstance(write.value, str) for write in writes)
+        if not (has_appends and has_only_texts and isinstance(self.first, str | None)):
+            return super().without_unseen_writes(calls)
+        if any(isinstance(call.result, Refusal) for call in calls):
+            return calls
+        # A write is also kept if its string only appears where two results are joined, which is harmless.
+        seen = "".join(call.result for call in calls if isinstance(call.result, str))
+        return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
+
+    def observable(self, state: Any) -> Hashable:
+        """Return the string that is stored in a state, or UNKNOWN if no operation in the history can observe it.
+
+        A string can be observed only if it is a prefix of a value that a `get` returned or a `cas` expected. The search
+        treats all unobservable strings as a single state. Otherwise, it would have to visit a separate state for every
+        order of concurrent appends.
+        """
+        (text,) = state
+        if self._compared is None or not isinstance(text, str):
+            return distinct(state)
+        at = bisect_left(self._compared, text)
+        return text if at < len(self._compared) and self._compared[at].startswith(text) else UNKNOWN
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        """Apply an operation to `state` and return the next state, or None if `result` is impossible in `state`.
+
+        A state is a 1-tuple that contains the value of one key.
+        """
+        assert isinstance(state, tuple)
+        if operation.function == "append":
+            if isinstance(state[0], str | None):
+                return (f"{state[0] or ''}{operation.value}",)
+            return state if result is UNKNOWN else None
+        if operation.function == "delete":
+            exists = not same(state[0], self.absent)
+            return None if isinstance(result, bool) and result is not exists else (self.absent,)
+        return super().step(state, operation, result)
+
+    def check(self, operation: Operation, result: Any) -> None:
+        """Raise ValueError for an invalid operation or result."""
+        super().check(operation, result)
+        if operation.function == "append" and not isinstance(operation.value, str):
+            raise ValueError(f"append needs a string, not {text_of(operation.value)}")
+        if operation.function == "delete" and not isinstance(result, bool | Unknown | None):
+            raise ValueError(f"the result of delete must be true, false or nil, not {text_of(result)}")

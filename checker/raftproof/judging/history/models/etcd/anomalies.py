@@ -1,0 +1,136 @@
+"""Find the violations that are evident from revision numbers, without a search.
+
+With many timeouts, a search could not find these violations, because it would have to try every way to fill the earlier
+gaps.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator
+from itertools import chain
+
+from raftproof.common.wording import counted
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.etcd.facts import Answered, PartialRecord
+from raftproof.judging.history.models.etcd.messages import NUMBERS, SIGNS, Comparison
+from raftproof.judging.history.models.etcd.timelines import RecordSpan, Timelines
+from raftproof.judging.history.values import text_of
+
+
+def first_anomaly(timelines: Timelines) -> Anomaly | None:
+    """Return the anomaly that is complete first, of those that are found."""
+    checks = (against_real_time, wrong_revisions, wrong_records, unwritten_records, wrong_comparisons)
+    found = chain.from_iterable(check(timelines) for check in checks)
+    return min(found, key=lambda each: each.last_call.end, default=None)
+
+
+def anomaly(name: str, reason: str, *calls: ClientCall) -> Anomaly:
+    return Anomaly(name, reason, tuple({call.number: call for call in calls}.values()))
+
+
+def against_real_time(timelines: Timelines) -> Iterator[Anomaly]:
+    """Revisions never go back."""
+    dated = [each for each in timelines.facts.answered if each.after is not None]
+    dated.sort(key=lambda each: each.call.end)
+    ends = [each.call.end for each in dated]
+    highest: list[Answered] = []  # of the operations that have completed so far
+    for each in dated:
+        highest.append(max([*highest[-1:], each], key=lambda other: other.after or 0))
+        call, before, after = each
+        earlier = 0 if call.is_stale else bisect_left(ends, call.invoked)
+        found = after if before is None else before
+        if earlier and (other := highest[earlier - 1]).after > found:  # type: ignore[operator]
+            verb = "is answered at" if found == after else "makes"
+            reason = f"an operation {verb} revision {after}, though revision {other.after} was seen before it began"
+            yield anomaly("revision-goes-back", reason, other.call, call)
+
+
+def wrong_revisions(timelines: Timelines) -> Iterator[Anomaly]:
+    """One write makes each revision."""
+    facts = timelines.facts
+    start = timelines.initial.revision
+    for revision, calls in timelines.claims.items():
+        if calls[1:]:
+            twice = sorted(calls, key=lambda call: call.end)[:2]
+            yield anomaly("duplicate-revision", f"two writes both created revision {revision}", *twice)
+    # A deletion may have made its revision, even if its result does not say so.
+    made = sorted(
+        {after for _, before, after in facts.answered if after is not None and before != after and after > start}
+    )
+    invocations = sorted(call.invoked for call in facts.loose)
+    for call, before, after in facts.answered:
+        if after is not None and (after if before is None else before) < start:
+            yield anomaly("revision-goes-back", f"the store began at revision {start}", call)
+        elif after is not None:
+            gaps = after - start - bisect_right(made, after)
+            if gaps > (loose := bisect_left(invocations, call.end)):
+                reason = f"no response explains {counted(gaps, 'revision')} up to {after}"
+                yield anomaly("unexplained-revision", f"{reason}, and {counted(loose, 'other write')} had begun", call)
+    for key, of_key in facts.of_key.items():
+        for fact in of_key:
+            if fact.first > fact.last:
+                reason = f"at revision {fact.last}, {text_of(key)} cannot have mod_revision {fact.first}"
+                yield anomaly("future-revision", reason, fact.call)
+
+
+def wrong_records(timelines: Timelines) -> Iterator[Anomaly]:
+    """A key has one record at each revision."""
+    for call in timelines.facts.malformed:
+        yield anomaly(
+            "malformed-range",
+            "expected the range's keys in order, and their number to agree with count and limit",
+            call,
+        )
+    for key, span, fact in timelines.clashes:
+        at = max(span.first, fact.first)
+        reason = (
+            f"at revision {at}, {text_of(key)} cannot be both {described(span.record)} and {described(fact.record)}"
+        )
+        reason += "" if span.calls else ": no write has changed it since the start"
+        yield anomaly("incompatible-records", reason, *span.calls, fact.call)
+
+
+def unwritten_records(timelines: Timelines) -> Iterator[Anomaly]:
+    """Each change of a key has a write of its own."""
+    for (key, document), needed in timelines.needed.items():
+        writers = timelines.facts.loose_writers.get(key, {}).get(document, ())
+        begins = min((call.invoked for call in writers), default=None)
+        for number, (before, after, _) in enumerate(needed):
+            if begins is None or number == len(writers) or begins > max(call.end for call in after.calls):
+                change = f"from {described(before.record)} to {described(after.record)} by revision {after.first}"
+                earlier = needed[number - 1].after.calls if number == len(writers) > 0 else ()
+                reason = f"{text_of(key)} changes {change}, but no remaining write can explain this"
+                yield anomaly("unwritten-record", reason, *earlier, *before.calls[-1:], *after.calls)
+                break
+
+
+def wrong_comparisons(timelines: Timelines) -> Iterator[Anomaly]:
+    """A transaction takes the branch that its comparisons choose."""
+    for (call, revision, _), comparisons, succeeded in timelines.facts.outcomes:
+        if revision is None:
+            continue
+        spans = [next(timelines.spans_from(each.key, revision), None) for each in comparisons]
+        known = [(each, span) for each, span in zip(comparisons, spans, strict=True) if span and span.first <= revision]
+        true, false = ([span for each, span in known if truth(each, span.record) is value] for value in (True, False))
+        if succeeded and false:
+            yield anomaly("wrong-branch", f"a comparison is false at revision {revision}", *shown(false[:1]), call)
+        elif not succeeded and len(true) == len(comparisons):
+            yield anomaly("wrong-branch", f"all comparisons are true at revision {revision}", *shown(true), call)
+
+
+def truth(comparison: Comparison, record: PartialRecord | None) -> bool | None:
+    if record is None:
+        return comparison.is_true(None)
+    field = record.document if comparison.target == "value" else getattr(record, comparison.target)
+    return None if field is None else SIGNS[comparison.sign](field, comparison.value)
+
+
+def shown(spans: Iterable[RecordSpan]) -> Iterator[ClientCall]:
+    return (call for span in spans for call in span.calls)
+
+
+def described(record: PartialRecord | None) -> str:
+    if record is None:
+        return "absent"
+    numbers = ", ".join(f"{name} {number}" for name in NUMBERS if (number := getattr(record, name)) is not None)
+    return (record.document or "present") + (f" ({numbers})" if numbers else "")

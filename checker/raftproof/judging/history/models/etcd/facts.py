@@ -1,0 +1,219 @@
+"""Extract facts from individual responses: which write created a revision, and which record a key held.
+
+These facts hold in every linearization. An ambiguous response yields fewer facts, or none.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from msgspec import UNSET
+
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.models.etcd.messages import (
+    Comparison,
+    EtcdMessages,
+    EtcdOperation,
+    EtcdRecord,
+    EtcdResponse,
+    KeyRange,
+    LeasedPut,
+    Maintenance,
+    RangeResult,
+)
+from raftspec import keyvalue as spec
+
+
+class PartialRecord(NamedTuple):
+    """The known fields of a record; the others are None."""
+
+    document: spec.Document | None = None
+    create_revision: int | None = None
+    mod_revision: int | None = None
+    version: int | None = None
+
+    @staticmethod
+    def of(record: EtcdRecord) -> "PartialRecord":
+        """A store has 0 for the numbers that the history does not record."""
+        return PartialRecord(record.document, *(number or None for number in record[1:4]))
+
+
+def are_compatible(one: PartialRecord | None, other: PartialRecord | None) -> bool:
+    if one is None or other is None:
+        return one is other
+    return one == other or all(a is None or b is None or a == b for a, b in zip(one, other, strict=True))
+
+
+class KeyFact(NamedTuple):
+    """From the revision `first` to `last`, a key had a record and no write; None if it was absent."""
+
+    first: int
+    last: int
+    record: PartialRecord | None
+    call: ClientCall
+    is_own_write: bool = False
+
+
+class Listing(NamedTuple):
+    """At a revision, a range had only these keys."""
+
+    revision: int
+    range: KeyRange
+    keys: frozenset[str]
+    call: ClientCall
+
+
+class Answered(NamedTuple):
+    """An operation with a result, and the revisions of the store before and after it; None where they are open."""
+
+    call: ClientCall
+    before: int | None
+    after: int | None
+
+
+class Facts:
+    """The facts in some operations. A write is *loose* if it has no recorded revision, as after a timeout.
+
+    Attributes:
+        of_key: The facts about each key.
+        listings: The reads of ranges.
+        malformed: Those whose records are not what their range, limit and count allow.
+        answered: The operations with results.
+        outcomes: The comparisons of transactions, and whether they were all true.
+        compactions: The revision of every compaction, whatever its outcome.
+        loose: The loose writes.
+        loose_writers: The same by key, and by the document that they may write; None for a deletion.
+        has_loose_results: Whether a loose write has a result, which may depend on where it is.
+        writes_twice: Whether a request writes a key twice, so that its version jumps.
+    """
+
+    def __init__(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> None:
+        self.of_key: dict[str, list[KeyFact]] = defaultdict(list)
+        self.listings: list[Listing] = []
+        self.malformed: list[ClientCall] = []
+        self.answered: list[Answered] = []
+        self.outcomes: list[tuple[Answered, Sequence[Comparison], bool]] = []
+        self.loose: list[ClientCall] = []
+        self.loose_writers: dict[str, dict[spec.Document | None, list[ClientCall]]] = {}
+        self.compactions: list[Any] = [call.operation.value for call in calls if call.operation.function == "compact"]
+        self.has_loose_results = False
+        self.writes_twice = False
+        self._leased: dict[int, set[str]] = defaultdict(set)
+        revocations = []
+        for call in calls:
+            request = messages.request(call.operation)
+            response = messages.response(call.operation, call.result)
+            branches = [request.success, request.failure]
+            if response is not None:
+                branches = [branches[not response.succeeded]]
+                self._add_response(call, request.compare, branches[0], response)
+            self._add_writes(call, branches, response)
+            if call.operation.function == "revoke":
+                revocations.append(call)
+        for call in revocations:  # it is loose in any case: its response does not say which keys it has deleted
+            self.loose.append(call)
+            for key in self._leased[call.operation.value]:  # type: ignore[index]
+                self.loose_writers.setdefault(key, {}).setdefault(None, []).append(call)
+
+    def _add_writes(
+        self, call: ClientCall, branches: Sequence[Sequence[EtcdOperation]], response: EtcdResponse | None
+    ) -> None:
+        is_loose = response is None or response.revision is None
+        written: set[tuple[str, spec.Document | None]] = set()
+        for branch in branches:
+            writes = [each for each in branch if isinstance(each, spec.Write)]
+            self.writes_twice |= len({each.key for each in writes}) < len(writes)
+            for each in writes:
+                written.add((each.key, getattr(each, "document", None)))
+                if isinstance(each, LeasedPut):
+                    self._leased[each.lease].add(each.key)
+        if is_loose and written:
+            self.loose.append(call)
+            self.has_loose_results |= response is not None
+            for key, document in written:
+                self.loose_writers.setdefault(key, {}).setdefault(document, []).append(call)
+
+    def _add_response(
+        self, call: ClientCall, compare: Sequence[Comparison], branch: Sequence[EtcdOperation], response: EtcdResponse
+    ) -> None:
+        results: Any = response.results
+        if results is None or len(results) != len(branch):
+            results = (UNSET,) * len(branch)
+        effects = list(map(does_write, branch, results))
+        after = response.revision
+        before = None if after is None or (None in effects and True not in effects) else after - (True in effects)
+        self.answered.append(Answered(call, before, after))
+        if compare:
+            self._add_outcome(self.answered[-1], compare, response.succeeded)
+        written: dict[str, spec.Document | None] = {}
+        for wanted, result, writes in zip(branch, results, effects, strict=True):
+            if isinstance(wanted, KeyRange):
+                self._add_range(wanted, result, after, call)
+            elif not isinstance(wanted, Maintenance):
+                if wanted.key not in written and (seen := record_before(wanted, result)) is not UNSET:
+                    self._add(wanted.key, seen, before, call)
+                if writes is not False:
+                    written[wanted.key] = getattr(wanted, "document", None)
+        for key, document in written.items() if after is not None else ():
+            record = None if document is None else PartialRecord(document, mod_revision=after)
+            self.of_key[key].append(KeyFact(after, after, record, call, is_own_write=True))  # type: ignore[arg-type]
+
+    def _add_outcome(self, answered: Answered, compare: Sequence[Comparison], succeeded: bool) -> None:
+        self.outcomes.append((answered, compare, succeeded))
+        for each in compare if succeeded else ():
+            if (each.target, each.sign) == ("mod_revision", "="):
+                record = PartialRecord(mod_revision=each.value) if each.value else None
+                self._add(each.key, record, answered.before, answered.call)
+
+    def _add_range(self, wanted: KeyRange, result: RangeResult, revision: int | None, call: ClientCall) -> None:
+        keys = [item.key for item in result.records]
+        total = len(keys) if result.count is UNSET else result.count
+        if keys != sorted(set(filter(wanted.covers, keys))) or len(keys) != min(total, wanted.limit or total):
+            self.malformed.append(call)
+        for item in result.records:
+            self._add(item.key, partial_record(item), revision, call)
+        if result.records and len(result.records) == wanted.limit and result.count != wanted.limit:
+            wanted = wanted._replace(end=min(result.records[-1].key, wanted.end or result.records[-1].key))
+        if revision is not None:
+            self.listings.append(Listing(revision, wanted, frozenset(keys), call))
+
+    def _add(self, key: str, record: PartialRecord | None, revision: int | None, call: ClientCall) -> None:
+        """Add that a key had a record at a revision, or at some unknown one."""
+        first = revision if record is None or record.mod_revision is None else record.mod_revision
+        if first is not None:
+            self.of_key[key].append(KeyFact(first, first if revision is None else revision, record, call))
+        if record and (created := record.create_revision) not in (None, record.mod_revision):
+            self.of_key[key].append(KeyFact(created, created, PartialRecord(None, created, created), call))
+
+
+def does_write(wanted: EtcdOperation, result: Any) -> bool | None:
+    """Return whether an operation has changed the store; None if its result does not say."""
+    match wanted:
+        case spec.PutDocument():
+            return True
+        case spec.CompareAndSet():
+            return bool(getattr(result, "succeeded", result))
+        case spec.DeleteDocument():
+            before = record_before(wanted, result)
+            return None if before is UNSET else before is not None
+        case Maintenance("revoke"):
+            return None
+    return False
+
+
+def record_before(wanted: spec.Write | spec.GetDocument, result: Any) -> Any:
+    """Return the `PartialRecord` that an operation has found, None for an absent key, or UNSET."""
+    if result is UNSET:
+        return UNSET
+    found = result if isinstance(wanted, spec.GetDocument) else getattr(result, "previous", UNSET)
+    if found is not UNSET:
+        return found and partial_record(found)
+    if isinstance(wanted, spec.CompareAndSet) and getattr(result, "succeeded", result):
+        return None if wanted.expected is None else PartialRecord(wanted.expected)
+    deleted = getattr(result, "deleted", UNSET)
+    return UNSET if deleted is UNSET else PartialRecord() if deleted else None
+
+
+def partial_record(found: Any) -> PartialRecord:
+    fields = (found.value, found.create_revision, found.mod_revision, found.version)
+    return PartialRecord(*[None if each is UNSET else each for each in fields])

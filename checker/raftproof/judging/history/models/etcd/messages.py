@@ -1,0 +1,345 @@
+"""The requests and results of the model `etcd`, as types. docs/reference/histories.md describes their formats.
+
+Unknown fields are errors: a misspelled one would never be compared, and so could hide a fault.
+"""
+
+import operator
+import sys
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
+from typing import Annotated, Any, Literal, NamedTuple
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from raftproof.judging.history.events import UNKNOWN, Operation
+from raftproof.judging.history.values import ResultAtRevision, from_hashable, text_of
+from raftspec import keyvalue as spec
+
+NUMBERS = ("version", "create_revision", "mod_revision")
+"""The numbers in a record."""
+
+SIGNS: dict[str, Callable[[Any, Any], bool]] = {
+    "=": operator.eq,
+    "!=": operator.ne,
+    ">": operator.gt,
+    "<": operator.lt,
+}
+
+FIRST_REVISION = 1
+"""The revision of an empty store."""
+
+UNROUNDED = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
+
+MAX_DIGITS = 400
+"""Larger decimals keep their exponent: 1e999999999 would fill the memory."""
+
+
+class EtcdRecord(NamedTuple):
+    """A document and its numbers; numbers that the history does not record are 0."""
+
+    document: spec.Document
+    create_revision: int = 0
+    mod_revision: int = 0
+    version: int = 0
+    lease: int = 0
+
+
+class Document(str):
+    """The canonical JSON text of a value."""
+
+    __slots__ = ()
+
+
+Number = Annotated[int, msgspec.Meta(ge=0)]
+
+
+class Comparison(msgspec.Struct, forbid_unknown_fields=True):
+    """A comparison in a transaction: a field of a record, an operator and an operand."""
+
+    key: str
+    target: Literal["value", "version", "create_revision", "mod_revision"] = "value"
+    sign: Literal["=", "!=", ">", "<"] = "="
+    value: Any = None
+
+    def __post_init__(self) -> None:
+        if self.target == "value" and self.sign not in ("=", "!="):
+            raise ValueError("values can only be compared with = and !=")
+        self.value = converted(self.value, Document if self.target == "value" else Number)
+
+    def is_true(self, record: EtcdRecord | None) -> bool:
+        """Return whether the comparison is true. For an absent key, all numbers are 0 and no value is equal."""
+        if self.target == "value":
+            return record is not None and SIGNS[self.sign](record.document, self.value)
+        return SIGNS[self.sign](getattr(record, self.target) if record else 0, self.value)
+
+
+class InnerOperation(msgspec.Struct, forbid_unknown_fields=True):
+    """An operation in a transaction."""
+
+    f: Literal["get", "put", "delete"]
+    key: str
+    value: Any = None
+    lease: int = 0
+
+
+class RangeOptions(msgspec.Struct, forbid_unknown_fields=True):
+    """The first key after a range, or None; the most records to return, or 0."""
+
+    end: str | None = None
+    limit: Number = 0
+
+
+class Transaction(msgspec.Struct, forbid_unknown_fields=True):
+    """The operations if all comparisons are true, and those if not."""
+
+    compare: tuple[Comparison, ...] = ()
+    success: tuple[InnerOperation, ...] = ()
+    failure: tuple[InnerOperation, ...] = ()
+
+
+class RecordResult(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
+    """A record in a result."""
+
+    value: Document
+    version: Number | UnsetType = UNSET
+    create_revision: Number | UnsetType = UNSET
+    mod_revision: Number | UnsetType = UNSET
+
+
+class ListedRecord(RecordResult, kw_only=True):
+    """A record with its key."""
+
+    key: str
+
+
+class RangeRecord(ListedRecord, kw_only=True):
+    """A record of a range. A client may ask for the keys only."""
+
+    value: Document | UnsetType = UNSET  # type: ignore[assignment]
+
+
+class RangeResult(msgspec.Struct, forbid_unknown_fields=True):
+    """The first records of a range, and the number of all."""
+
+    records: tuple[RangeRecord, ...]
+    count: Number | UnsetType = UNSET
+
+
+class InitialStore(msgspec.Struct, forbid_unknown_fields=True):
+    """The initial store of a history."""
+
+    revision: Number = FIRST_REVISION
+    records: tuple[ListedRecord, ...] = ()
+
+
+class PutResult(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
+    """The result of a put."""
+
+    previous: RecordResult | UnsetType | None = UNSET
+
+
+class DeleteResult(PutResult, kw_only=True):
+    """The result of a delete."""
+
+    deleted: Number | UnsetType = UNSET
+
+
+class CasResult(PutResult, kw_only=True):
+    """The result of a compare-and-set."""
+
+    succeeded: bool
+
+
+class InnerResult(DeleteResult, kw_only=True):
+    """The result of an operation in a transaction."""
+
+    value: Document | UnsetType = UNSET
+    version: Number | UnsetType = UNSET
+    create_revision: Number | UnsetType = UNSET
+    mod_revision: Number | UnsetType = UNSET
+
+
+class TransactionResult(msgspec.Struct, forbid_unknown_fields=True):
+    """The result of a transaction."""
+
+    succeeded: bool
+    responses: tuple[InnerResult | None, ...] | UnsetType = UNSET
+
+
+RESULTS: dict[str, Any] = {
+    "get": RecordResult | None,
+    "put": PutResult | None,
+    "delete": DeleteResult | None,
+    "cas": bool | CasResult,
+    "list": tuple[ListedRecord, ...],
+    "txn": TransactionResult,
+    "range": RangeResult,
+    "compact": Literal["compacted", "future"] | None,
+    "has_revision": bool,
+    "grant": None,
+    "revoke": None,
+}
+
+
+@dataclass(frozen=True)
+class LeasedPut(spec.PutDocument):
+    """A put whose key is deleted when the lease is revoked."""
+
+    lease: int
+
+
+class KeyRange(NamedTuple):
+    """A read of the keys from `start` to before `end`."""
+
+    start: str
+    end: str | None
+    limit: int = 0
+
+    def covers(self, key: str) -> bool:
+        return self.start <= key and (self.end is None or key < self.end)
+
+
+class Maintenance(NamedTuple):
+    """An operation on a revision or a lease, which is the `number`."""
+
+    function: str
+    number: int
+
+
+EtcdOperation = spec.Write | spec.GetDocument | KeyRange | Maintenance
+
+
+class EtcdRequest(NamedTuple):
+    """A transaction. Other requests are transactions without comparisons."""
+
+    compare: tuple[Comparison, ...]
+    success: tuple[EtcdOperation, ...]
+    failure: tuple[EtcdOperation, ...] = ()
+
+
+class EtcdResponse(NamedTuple):
+    """A result in the form of a transaction's.
+
+    Attributes:
+        revision: That of the store afterwards; None if it is not recorded.
+        succeeded: Whether the comparisons were true.
+        results: One for each operation of that branch; None if they are not recorded.
+    """
+
+    revision: int | None
+    succeeded: bool
+    results: tuple[Any, ...] | None
+
+
+class EtcdMessages:
+    """Converts each request and result of a history once. It goes by identity, because 1 equals True."""
+
+    def __init__(self) -> None:
+        self._requests: dict[int, tuple[Operation, EtcdRequest]] = {}
+        self._responses: dict[tuple[str, int], tuple[Any, EtcdResponse]] = {}
+
+    def request(self, operation: Operation) -> EtcdRequest:
+        """Raises ValueError if it is invalid."""
+        if id(operation) not in self._requests:
+            self._requests[id(operation)] = operation, request_of(operation)
+        return self._requests[id(operation)][1]
+
+    def response(self, operation: Operation, result: Any) -> EtcdResponse | None:
+        """Return None for an unknown result. Raises ValueError if it is invalid."""
+        if result is UNKNOWN:
+            return None
+        key = (operation.function, id(result))
+        if key not in self._responses:
+            self._responses[key] = result, response_of(operation.function, result)
+        return self._responses[key][1]
+
+
+def converted(value: Any, kind: Any) -> Any:
+    """Return a value of a history as a type. Raises ValueError if it is invalid."""
+    return msgspec.convert(from_hashable(value), kind, dec_hook=lambda kind, value: kind(document_of(value)))
+
+
+def document_of(value: Any) -> spec.Document:
+    """Return the canonical text of a value. As in the other models, 1.0 is 1, and a decimal keeps all its digits."""
+    match value:
+        case list():
+            return f"[{','.join(map(document_of, value))}]"
+        case dict() if all(isinstance(key, str) for key in value):
+            return "{" + ",".join(f"{spec.document(key)}:{document_of(value[key])}" for key in sorted(value)) + "}"
+        case float() if value.is_integer():
+            return str(int(value))
+        case Decimal() if value.is_finite():
+            is_whole = value.adjusted() < MAX_DIGITS and value == value.to_integral_value()
+            return str(int(value) if is_whole else value.normalize(UNROUNDED))
+    return spec.document(value)
+
+
+def require_own_fields(branch: Sequence[EtcdOperation], responses: Sequence[InnerResult | None]) -> None:
+    """Raise ValueError if a response in a transaction has a field of another function, which nothing would compare."""
+    if len(branch) != len(responses):
+        return  # a wrong result, not an invalid one
+    for wanted, response in zip(branch, responses, strict=True):
+        function = {spec.GetDocument: "get", spec.DeleteDocument: "delete"}.get(type(wanted), "put")
+        own = {"get": RecordResult, "put": PutResult, "delete": DeleteResult}[function].__struct_fields__
+        for name in InnerResult.__struct_fields__:
+            if name not in own and getattr(response, name, UNSET) is not UNSET:
+                raise ValueError(f"the response to {function} has no field `{name}`")
+
+
+def response_of(function: str, result: Any) -> EtcdResponse:
+    revision, result = (result.revision, result.result) if isinstance(result, ResultAtRevision) else (None, result)
+    found = converted(result, RESULTS[function])
+    if function == "txn":
+        return EtcdResponse(revision, found.succeeded, None if found.responses is UNSET else found.responses)
+    return EtcdResponse(revision, True, (RangeResult(found) if function == "list" else found,))
+
+
+def request_of(operation: Operation) -> EtcdRequest:
+    """Return the request of an operation. Raises ValueError if it is invalid."""
+    if operation.function != "txn":
+        return EtcdRequest((), (single_of(operation.function, operation.key, operation.value),))
+    transaction: Transaction = converted(operation.value, Transaction)
+    success, failure = (tuple(map(inner_of, inners)) for inners in (transaction.success, transaction.failure))
+    return EtcdRequest(transaction.compare, success, failure)
+
+
+def inner_of(inner: InnerOperation) -> EtcdOperation:
+    if inner.lease and inner.f != "put":
+        raise ValueError(f"expected no lease of {inner.f}")
+    if inner.lease:
+        return LeasedPut(inner.key, converted(inner.value, Document), inner.lease)
+    return single_of(inner.f, inner.key, inner.value)
+
+
+def single_of(function: str, key: Hashable, value: Any) -> EtcdOperation:
+    """Raises ValueError if an operation is invalid."""
+    if function in ("compact", "has_revision", "grant", "revoke"):
+        if key is not None:
+            raise ValueError(f"expected no key of {function}, not {text_of(key)}")
+        return Maintenance(function, converted(value, int))
+    if not isinstance(key, str):
+        raise ValueError(f"{function} needs a string as its key, not {text_of(key)}")
+    if value is not None and function in ("get", "delete", "list"):
+        raise ValueError(f"expected no value of {function}, not {text_of(value)}")
+    return keyed_of(function, key, value)
+
+
+def keyed_of(function: str, key: str, value: Any) -> EtcdOperation:
+    match function:
+        case "get":
+            return spec.GetDocument(key)
+        case "put":
+            return spec.PutDocument(key, converted(value, Document))
+        case "delete":
+            return spec.DeleteDocument(key)
+        case "list":
+            stem = key.rstrip(chr(sys.maxunicode))
+            return KeyRange(key, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
+        case "range":
+            options: RangeOptions = converted(value, RangeOptions)
+            return KeyRange(key, options.end, options.limit)
+    if not (isinstance(value, tuple) and len(value) == 2):
+        raise ValueError(f"cas needs [expected, new], not {text_of(value)}")
+    return spec.CompareAndSet(key, *converted(value, tuple[Document | None, Document]))

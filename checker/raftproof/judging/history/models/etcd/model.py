@@ -1,0 +1,352 @@
+"""The model `etcd`: it executes a request, and compares the answers with the recorded result."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
+from typing import Any
+
+from msgspec import UNSET
+
+from raftproof.judging.history.events import (
+    UNKNOWN,
+    ClientCall,
+    ClientHistory,
+    Operation,
+    with_deadlines,
+    with_unseen_alike,
+)
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import LINEARIZABLE, KeyAccess, Model, SearchHints, State, StepCounter
+from raftproof.judging.history.models.etcd.anomalies import first_anomaly
+from raftproof.judging.history.models.etcd.facts import Facts
+from raftproof.judging.history.models.etcd.hints import RevisionHints
+from raftproof.judging.history.models.etcd.messages import (
+    FIRST_REVISION,
+    NUMBERS,
+    RESULTS,
+    CasResult,
+    DeleteResult,
+    EtcdMessages,
+    EtcdOperation,
+    EtcdRecord,
+    InitialStore,
+    KeyRange,
+    Maintenance,
+    PutResult,
+    RangeResult,
+    converted,
+    document_of,
+    request_of,
+    require_own_fields,
+)
+from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
+from raftproof.judging.history.models.etcd.timelines import Timelines
+from raftproof.judging.history.refusals import Refusal
+from raftproof.judging.history.values import ResultAtRevision, text_of, to_hashable
+from raftspec import keyvalue as spec
+
+Changes = Mapping[int, Mapping[str, Any]]
+
+MAX_SHOWN_RECORDS = 20
+
+
+class Etcd(Model):
+    """etcd's key-value store, with reads, writes, ranges, transactions, compaction, and leases that never expire.
+
+    `numbers` names the counters that the history records: "version", "create_revision", "mod_revision", and "revision"
+    for the store's revision in results. Other counters are ignored. Revisions count the writes to all keys, so if any
+    revision is recorded, the keys cannot be checked separately.
+
+    `likely_changes` gives the value that each revision wrote to each key (None for a deletion), if the store itself
+    reported them. These values only guide the search.
+    """
+
+    name = "etcd"
+    functions = frozenset(RESULTS)
+
+    def __init__(
+        self,
+        numbers: Iterable[str] = (*NUMBERS, "revision"),
+        initial: EtcdStore | None = None,
+        likely_changes: Changes | None = None,
+    ) -> None:
+        self.messages = EtcdMessages()
+        self._likely_changes = likely_changes
+        recorded = frozenset(numbers)
+        self._numbers = [name for name in NUMBERS if name in recorded]
+        self._counts_revisions = bool(recorded - {"version"})
+        self._initial = initial
+        self.search_cost = 8 if self._counts_revisions else 1
+        self.together = "the history records revisions, which all keys share" if self._counts_revisions else ""
+
+    def initial(self) -> EtcdStore:
+        return self._initial or EtcdStore(FIRST_REVISION if self._counts_revisions else 0)
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        if operation.function != "txn":
+            return operation.function in ("get", "list", "range", "has_revision", "grant")
+        request = self.messages.request(operation)
+        response = self.messages.response(operation, result)
+        branches = (request.success, request.failure)
+        possible = branches if response is None else [branches[not response.succeeded]]
+        return all(isinstance(each, spec.GetDocument) for branch in possible for each in branch)
+
+    def observes(self, call: ClientCall) -> bool:
+        if call.is_stale or isinstance(call.result, ResultAtRevision):
+            return super().observes(call)
+        request = self.messages.request(call.operation)
+        response: Any = self.messages.response(call.operation, call.result)
+        return bool(request.compare) or any(map(shows_state, request.success, response.results or ()))
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        request = self.messages.request(call.operation)
+        response: Any = self.messages.response(call.operation, call.result)
+        branch = request.success if response.succeeded else request.failure
+        steps = zip(branch, response.results or [None] * len(branch), strict=False)
+        shown: list[Any] = [*request.compare, *(wanted for wanted, recorded in steps if shows_state(wanted, recorded))]
+        return KeyAccess(
+            read=[wanted.key for wanted in shown if not isinstance(wanted, KeyRange)],
+            written=[wanted.key for wanted in branch if isinstance(wanted, spec.PutDocument | spec.DeleteDocument)],
+            spans=[wanted for wanted in shown if isinstance(wanted, KeyRange)],
+        )
+
+    def check(self, operation: Operation, result: Any) -> None:
+        try:
+            request = self.messages.request(operation)
+            response = self.messages.response(operation, result)
+            if operation.function == "txn" and response and response.results:
+                require_own_fields(request.success if response.succeeded else request.failure, response.results)
+        except ValueError as error:
+            recorded = result.result if isinstance(result, ResultAtRevision) else result
+            raise ValueError(f"invalid {operation} -> {text_of(recorded)}: {error}") from error
+
+    def keys(self, operation: Operation) -> Iterable[Hashable] | None:
+        """Return the keys of an operation; None for all keys if revisions are recorded."""
+        request = self.messages.request(operation)
+        parts: list[Any] = [*request.success, *request.failure, *request.compare]
+        if self._counts_revisions or any(isinstance(part, KeyRange | Maintenance) for part in parts):
+            return None
+        return [part.key for part in parts]
+
+    def fitted(self, history: ClientHistory) -> "Etcd":
+        """Return a model that tracks only the version and revision counters that the history records."""
+        numbers: set[str] = set()
+        for call in history.calls:
+            numbers |= {compare.target for compare in self.messages.request(call.operation).compare} - {"value"}
+            response = self.messages.response(call.operation, call.result)
+            if call.operation.function in ("compact", "has_revision") or (response and response.revision is not None):
+                numbers.add("revision")
+            for record in records_in(response.results or ()) if response else ():
+                numbers.update(name for name in NUMBERS if getattr(record, name, UNSET) is not UNSET)
+        for watch in history.watches:
+            numbers |= {"revision", "mod_revision"}
+            if "version" not in numbers and any(event.previous and event.previous.version for event in watch.events):
+                numbers.add("version")
+        fitted = Etcd(numbers, None, self._likely_changes)
+        if history.initial is not UNKNOWN:
+            fitted = Etcd(numbers, fitted._store_of(history.initial), self._likely_changes)
+        if not fitted.together and any(call.operation.function in ("list", "range") for call in history.calls):
+            fitted.together = "the history contains range reads, which can involve any key"
+        # The converted messages go with the history, so that this model can be used for many.
+        fitted.messages, self.messages = self.messages, EtcdMessages()
+        return fitted
+
+    def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        if self._counts_revisions and consistency == LINEARIZABLE:
+            yield from filter(None, [first_anomaly(self.timelines(calls))])
+
+    def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
+        if not self._counts_revisions or all(call.completed is not None for call in calls):
+            return None
+        return RevisionHints(self.timelines(calls), self.execute)
+
+    def timelines(self, calls: Sequence[ClientCall]) -> Timelines:
+        return Timelines(Facts(calls, self.messages), self.initial())
+
+    def guided(self, calls: Sequence[ClientCall]) -> Model | None:
+        return EtcdGuide(self, self._is_likely) if self._likely_changes and self._counts_revisions else None
+
+    def _is_likely(self, execution: EtcdExecution) -> bool:
+        changed = {key: new and new.document for key, new in execution.writes.items()}
+        expected = (self._likely_changes or {}).get(execution.store.revision + 1, {})
+        return changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Order a document's only put before the first get that sees it, and treat unseen documents as equal."""
+        if all(call.completed for call in calls):
+            return calls
+        requests = [self.messages.request(call.operation) for call in calls]
+        responses = ((self.messages.response(call.operation, call.result), call) for call in calls)
+        seen = [(record.value, call) for each, call in responses if each for record in records_in(each.results or ())]
+        documents = {document for document, _ in seen}
+        documents |= {compare.value for request in requests for compare in request.compare}
+        documents |= {getattr(request.success[0], "expected", None) for request in requests if request.success}
+
+        def written(operation: Operation) -> list[Hashable]:
+            return [each.document for each in request_of(operation).success if isinstance(each, spec.PutDocument)]
+
+        calls = with_unseen_alike(calls, ["put"], lambda value: written(Operation("put", "any", value))[0] in documents)
+        if self._counts_revisions or any(call.operation.function not in ("get", "put") for call in calls):
+            return calls  # with revisions, the hints do more than deadlines
+        return with_deadlines(calls, written, seen, [record.document for record in self.initial().records])
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {
+            ("get", Refusal.NOT_FOUND): None,
+            ("delete", Refusal.NOT_FOUND): to_hashable({"deleted": 0}),
+            ("cas", Refusal.NOT_FOUND): to_hashable({"succeeded": False, "previous": None}),
+            ("cas", Refusal.MISMATCH): False,
+        }
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[int]:
+        """Place each read at a revision after the earlier operations that were answered at lower revisions."""
+        answered: list[Any] = [
+            call for call in calls if isinstance(call.result, ResultAtRevision) and not call.is_stale
+        ]
+        answered.sort(key=lambda call: call.completed)
+        revisions = list(accumulate((call.result.revision for call in answered), max))
+        for read in stale:
+            lower = bisect_left(revisions, read.result.revision) if isinstance(read.result, ResultAtRevision) else 0
+            earlier = bisect_left(answered, read.invoked, hi=lower, key=lambda call: call.completed)
+            yield answered[earlier - 1].invoked if earlier else -1
+
+    def _store_of(self, initial: Any) -> EtcdStore:
+        store: InitialStore = converted(initial, InitialStore)
+        records = {}
+        for record in store.records:
+            if record.key in records:
+                raise ValueError(f"the key {text_of(record.key)} has two records")
+            numbers = {name: getattr(record, name) for name in self._numbers}
+            lacking = [name for name, number in numbers.items() if number is UNSET]
+            if lacking:
+                raise ValueError(f"every record of initial needs {', '.join(lacking)}, because the history records it")
+            revisions = [number for name, number in numbers.items() if name != "version"]
+            if 0 in numbers.values() or max(revisions, default=0) > store.revision:
+                raise ValueError(
+                    f"{text_of(record.key)}: expected numbers from 1, and no revision after {store.revision}"
+                )
+            records[record.key] = EtcdRecord(record.value, **numbers)
+        return EtcdStore(0).after(records, store.revision if self._counts_revisions else 0)
+
+    def execute(self, store: EtcdStore, operation: Operation) -> EtcdExecution:
+        return EtcdExecution(store, self._numbers).run(self.messages.request(operation))
+
+    def step(self, state: Any, operation: Operation, result: Any) -> EtcdStore | None:
+        response = self.messages.response(operation, result)
+        revision = response and response.revision
+        if revision is not None and revision - state.revision not in (0, 1):
+            return None
+        done = self.execute(state, operation)
+        if response is None:
+            return done.after(self._counts_revisions)
+        if done.is_refused or done.succeeded is not response.succeeded:
+            return None
+        if revision not in (None, state.revision + bool(done.writes and self._counts_revisions)):
+            return None
+        if response.results is not None and not (
+            len(response.results) == len(done.branch)
+            and all(matches(state, *each) for each in zip(done.branch, done.answers, response.results, strict=True))
+        ):
+            return None
+        return done.after(self._counts_revisions)
+
+    def assumptions(self) -> tuple[str, ...]:
+        if self._initial:
+            return ("the store began as described in the history",)
+        return (f"the store started empty{', at revision 1' if self._counts_revisions else ''}",)
+
+    def show(self, state: State) -> str:
+        assert isinstance(state, EtcdStore)
+        records = ", ".join(
+            f"{key} = {record.document}" + "".join(f" {name} {getattr(record, name)}" for name in self._numbers)
+            for key, record in zip(state.keys[:MAX_SHOWN_RECORDS], state.records, strict=False)
+        )
+        records += ", ..." if len(state.keys) > MAX_SHOWN_RECORDS else ""
+        return (f"revision {state.revision}: " if self._counts_revisions else "") + (records or "empty")
+
+
+class EtcdGuide(Model):
+    """A store in which each revision must make changes for which `is_expected` is true."""
+
+    def __init__(self, store: Etcd, is_expected: Callable[[EtcdExecution], bool]) -> None:
+        self._store = store
+        self._is_expected = is_expected
+
+    def initial(self) -> State:
+        return self._store.initial()
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return self._store.is_read(operation, result)
+
+    def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
+        return self._store.hints(calls)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        after = self._store.step(state, operation, result)
+        if after is None or after.revision == state.revision:
+            return after
+        return after if self._is_expected(self._store.execute(state, operation)) else None
+
+
+def matches(store: EtcdStore, wanted: EtcdOperation, answer: Any, recorded: Any) -> bool:
+    """Return whether a recorded result is possible. Omitted fields are."""
+    if isinstance(wanted, KeyRange):
+        return range_matches(store, wanted, recorded)
+    if isinstance(wanted, Maintenance):
+        return bool(answer == recorded)
+    succeeded, before = answer
+    if isinstance(wanted, spec.GetDocument):
+        return record_matches(before, recorded) and (recorded is None or recorded.value is not UNSET)
+    if recorded is None or isinstance(recorded, bool):
+        return recorded in (None, succeeded)
+    if isinstance(recorded, CasResult) and recorded.succeeded is not succeeded:
+        return False
+    if isinstance(recorded, DeleteResult) and recorded.deleted not in (UNSET, int(succeeded)):
+        return False
+    return recorded.previous is UNSET or record_matches(before, recorded.previous)
+
+
+def range_matches(store: EtcdStore, wanted: KeyRange, recorded: RangeResult) -> bool:
+    positions = store.positions(wanted)
+    shown = positions[: wanted.limit or None]
+    return (
+        recorded.count in (UNSET, len(positions))
+        and len(recorded.records) == len(shown)
+        and all(
+            store.keys[at] == item.key and record_matches(store.records[at], item)
+            for at, item in zip(shown, recorded.records, strict=True)
+        )
+    )
+
+
+def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:
+    if record is None or recorded is None:
+        return record is recorded
+    return (
+        recorded.value in (record.document, UNSET)
+        and recorded.mod_revision in (record.mod_revision, UNSET)
+        and recorded.version in (record.version, UNSET)
+        and recorded.create_revision in (record.create_revision, UNSET)
+    )
+
+
+def shows_state(wanted: EtcdOperation, recorded: Any) -> bool:
+    """Return whether a result is more than an acknowledgement."""
+    if isinstance(wanted, Maintenance):
+        return False
+    if not isinstance(wanted, spec.PutDocument | spec.DeleteDocument):
+        return True
+    if isinstance(recorded, DeleteResult) and recorded.deleted is not UNSET:
+        return True
+    return isinstance(recorded, PutResult) and recorded.previous is not UNSET
+
+
+def records_in(results: Iterable[Any]) -> Iterator[Any]:
+    """Yield the records that some operations have read or replaced."""
+    for result in results:
+        if isinstance(result, RangeResult):
+            yield from result.records
+        if getattr(result, "value", UNSET) is not UNSET:
+            yield result
+        if getattr(result, "previous", None):
+            yield result.previous

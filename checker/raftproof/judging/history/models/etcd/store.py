@@ -1,0 +1,130 @@
+"""The state of etcd's store, and the effect of a request on it."""
+
+from bisect import bisect_left
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from raftproof.judging.history.models.etcd.messages import (
+    EtcdOperation,
+    EtcdRecord,
+    EtcdRequest,
+    KeyRange,
+    LeasedPut,
+    Maintenance,
+)
+from raftspec import keyvalue as spec
+
+Writes = Mapping[spec.Key, EtcdRecord | None]
+"""New records; None for a deletion."""
+
+
+@dataclass(frozen=True, slots=True)
+class EtcdStore:
+    """The keys in their order, and their records.
+
+    Attributes:
+        revision: 0 if revisions are not counted.
+        compacted: The revisions before this one are gone.
+        revoked: The leases that have ended.
+        digest: The hash of the records. It is updated with each write, so that a large store is as fast to hash.
+    """
+
+    revision: int
+    digest: int = 0
+    compacted: int = -1
+    revoked: frozenset[int] = frozenset()
+    keys: tuple[spec.Key, ...] = ()
+    records: tuple[EtcdRecord, ...] = ()
+
+    def __hash__(self) -> int:
+        return hash((self.revision, self.digest, self.compacted, self.revoked))
+
+    def get(self, key: spec.Key) -> EtcdRecord | None:
+        at = bisect_left(self.keys, key)
+        return self.records[at] if at < len(self.keys) and self.keys[at] == key else None
+
+    def positions(self, wanted: KeyRange) -> range:
+        """Return the positions of all keys in a range."""
+        end = len(self.keys) if wanted.end is None else bisect_left(self.keys, wanted.end)
+        return range(bisect_left(self.keys, wanted.start), end)
+
+    def after(self, writes: Writes, revision: int) -> "EtcdStore":
+        keys, records, digest = self.keys, self.records, self.digest
+        for key, new in writes.items():
+            at = bisect_left(keys, key)
+            old = self.get(key)
+            end = at + (old is not None)
+            records = records[:at] + ((new,) if new else ()) + records[end:]
+            if not (old and new):
+                keys = keys[:at] + ((key,) if new else ()) + keys[end:]
+            digest ^= hash((key, old)) ^ hash((key, new))
+        return EtcdStore(revision, digest, self.compacted, self.revoked, keys, records)
+
+
+@dataclass(slots=True)
+class EtcdExecution:
+    """A request, executed on a store whose records have the named `numbers`. All its writes have one revision.
+
+    Attributes:
+        store: That before the `writes`.
+        succeeded: Whether all comparisons are true.
+        branch: The operations that were executed.
+        answers: For each of them: its success and the record before it; for a `Maintenance`, its result.
+        is_refused: Whether it names a lease that has ended. Then it has no effect.
+    """
+
+    store: EtcdStore
+    numbers: Sequence[str]
+    succeeded: bool = True
+    branch: Sequence[EtcdOperation] = ()
+    answers: list[Any] = field(default_factory=list)
+    writes: dict[spec.Key, EtcdRecord | None] = field(default_factory=dict)
+    is_refused: bool = False
+
+    def run(self, request: EtcdRequest) -> "EtcdExecution":
+        store = self.store
+        self.succeeded = all(compare.is_true(store.get(compare.key)) for compare in request.compare)
+        self.branch = request.success if self.succeeded else request.failure
+        self.is_refused = any(isinstance(each, LeasedPut) and each.lease in store.revoked for each in self.branch)
+        for wanted in () if self.is_refused else self.branch:
+            if isinstance(wanted, KeyRange):
+                self.answers.append(None)
+            else:
+                self.answers.append(self._maintain(wanted) if isinstance(wanted, Maintenance) else self._apply(wanted))
+        return self
+
+    def after(self, counts_revisions: bool) -> EtcdStore:
+        return self.store.after(self.writes, self.store.revision + counts_revisions) if self.writes else self.store
+
+    def _apply(self, wanted: spec.Write | spec.GetDocument) -> tuple[bool, EtcdRecord | None]:
+        key = wanted.key
+        old = self.writes[key] if key in self.writes else self.store.get(key)
+        documents, answer = spec.apply({key: old.document} if old else {}, wanted)
+        if answer.succeeded and not isinstance(wanted, spec.GetDocument):
+            lease = wanted.lease if isinstance(wanted, LeasedPut) else 0
+            self.writes[key] = self._record(old, documents[key], lease) if documents else None
+        return answer.succeeded, old
+
+    def _record(self, old: EtcdRecord | None, document: spec.Document, lease: int) -> EtcdRecord:
+        revision = self.store.revision + 1
+        numbers = {
+            "create_revision": old.create_revision if old else revision,
+            "mod_revision": revision,
+            "version": old.version + 1 if old else 1,
+        }
+        return EtcdRecord(document, lease=lease, **{name: numbers[name] for name in self.numbers})
+
+    def _maintain(self, wanted: Maintenance) -> Any:
+        store = self.store
+        function, number = wanted
+        if function == "has_revision":
+            return "future" if number > store.revision else number >= store.compacted
+        if function == "compact":
+            if not store.compacted < number <= store.revision:
+                return "future" if number > store.revision else "compacted"
+            self.store = replace(store, compacted=number)
+        if function == "revoke" and number:
+            self.store = replace(store, revoked=store.revoked | {number})
+            self.writes = {key: None for key, old in zip(store.keys, store.records, strict=True) if old.lease == number}
+        return None

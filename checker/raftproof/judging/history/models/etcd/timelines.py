@@ -1,0 +1,172 @@
+"""Combine the facts into a timeline for each key: the revision ranges in which the key's record is known.
+
+A revision is *claimed* if a response says that its write created that revision. The other revisions are *gaps*, which
+only loose writes can fill. So a record stays until the next write of its key with a revision, or the next gap.
+"""
+
+import math
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple
+
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.models.etcd.facts import Facts, KeyFact, Listing, PartialRecord, are_compatible
+from raftproof.judging.history.models.etcd.store import EtcdStore
+from raftspec import keyvalue as spec
+
+
+@dataclass(slots=True)
+class RecordSpan:
+    """From the revision `first` to `last`, a key has this record and no write.
+
+    Attributes:
+        calls: The operations that show it; none for the initial store.
+        is_new: Whether the record is known to differ from that of the span before.
+        is_own_write: Whether it begins with a write that has a revision.
+    """
+
+    first: int
+    last: float
+    record: PartialRecord | None
+    calls: tuple[ClientCall, ...]
+    is_new: bool = False
+    is_own_write: bool = False
+
+
+class NeededWrite(NamedTuple):
+    """A loose write must lead from one span to the next, at a revision from `earliest` to `after.first`."""
+
+    before: RecordSpan
+    after: RecordSpan
+    earliest: int
+
+
+class Clash(NamedTuple):
+    """A fact about a key that contradicts a span."""
+
+    key: str
+    span: RecordSpan
+    fact: KeyFact
+
+
+class Timelines:
+    """The spans of all keys. The timeline of a key ends at its first clash.
+
+    Attributes:
+        claims: The operations that claim each revision.
+        needed: By key and document; None for a deletion.
+        written_at: The keys that each revision is known to have written.
+    """
+
+    def __init__(self, facts: Facts, initial: EtcdStore) -> None:
+        self.facts = facts
+        self.initial = initial
+        self.claims: dict[int, list[ClientCall]] = defaultdict(list)
+        for call, before, after in facts.answered:
+            if before is not None and after == before + 1:
+                self.claims[after].append(call)
+        self._next_gap: dict[int, int] = {}
+        for revision in sorted(self.claims, reverse=True):
+            self._next_gap[revision] = self._next_gap.get(revision + 1, revision + 1)
+        self._listings = sorted(facts.listings, key=lambda listing: listing.revision)
+        self._listed_at = [listing.revision for listing in self._listings]
+        self.clashes: list[Clash] = []
+        self.needed: dict[tuple[str, spec.Document | None], list[NeededWrite]] = defaultdict(list)
+        self.written_at: dict[int, set[str]] = defaultdict(set)
+        keys = dict.fromkeys((*facts.of_key, *facts.loose_writers, *initial.keys))
+        self._spans = {key: self._timeline(key) for key in keys}
+
+    def spans_from(self, key: str, revision: int) -> Iterator[RecordSpan]:
+        """Yield the spans of a key that do not end before a revision."""
+        spans = self._spans.get(key, ())
+        first = bisect_left(spans, revision, key=lambda span: span.last)
+        return (spans[at] for at in range(first, len(spans)))
+
+    def absence(self, key: str, first: int, last: float) -> Listing | None:
+        """Return the first listing from one revision to another that lacks a key."""
+        for at in range(bisect_left(self._listed_at, first), bisect_right(self._listed_at, last)):
+            listing = self._listings[at]
+            if key not in listing.keys and listing.range.covers(key):
+                return listing
+        return None
+
+    def _timeline(self, key: str) -> list[RecordSpan]:
+        start = self.initial.revision
+        old = self.initial.get(key)
+        facts = [fact for fact in self.facts.of_key.get(key, ()) if max(start, fact.first) <= fact.last]
+        facts.sort(key=order_of_facts)
+        facts = sorted([*facts, *self._absences(key, facts, old is not None)], key=order_of_facts)
+        own_writes = [*(fact.first for fact in facts if fact.is_own_write), math.inf]
+        spans = [RecordSpan(start, start, old and PartialRecord.of(old), ())]
+
+        def extend(span: RecordSpan, last: float) -> None:
+            gap = self._next_gap.get(last + 1, last + 1) if key in self.facts.loose_writers else math.inf  # type: ignore[call-overload]
+            span.last = max(span.last, min(gap, own_writes[bisect_right(own_writes, last)]) - 1)
+
+        extend(spans[0], start)
+        for fact in facts:
+            if fact.first > spans[-1].last:
+                spans.append(self._next_span(key, spans[-1], fact))
+            if not add_fact(spans[-1], fact):
+                self.clashes.append(Clash(key, spans[-1], fact))
+                break
+            extend(spans[-1], fact.last)
+        self._add_needed(key, spans, set(own_writes))
+        return spans
+
+    def _absences(self, key: str, facts: Sequence[KeyFact], is_initial: bool) -> Iterator[KeyFact]:
+        """Yield the first listing that lacks a key after each fact that has it. All of them would be too many."""
+        changes = [(self.initial.revision, is_initial), *((fact.first, fact.record is not None) for fact in facts)]
+        for (first, is_present), (following, _) in pairwise([*changes, (math.inf, False)]):
+            if is_present and first < following and (found := self.absence(key, first, following - 1)):  # type: ignore[arg-type]
+                yield KeyFact(found.revision, found.revision, None, found.call)
+
+    def _next_span(self, key: str, before: RecordSpan, fact: KeyFact) -> RecordSpan:
+        """Begin a span. Directly after a known record, a put has known numbers."""
+        old, new = before.record, fact.record
+        if not new or new.mod_revision != fact.first:
+            return RecordSpan(fact.first, fact.first, new, (fact.call,))
+        self.written_at[fact.first].add(key)
+        if (
+            before.last + 1 < fact.first
+            or self.facts.writes_twice
+            or (old and not (old.version or old.create_revision))
+        ):
+            return RecordSpan(fact.first, fact.first, new, (fact.call,))
+        version = (old.version and old.version + 1) if old else 1
+        counted = PartialRecord(create_revision=old.create_revision if old else fact.first, version=version)
+        return RecordSpan(fact.first, fact.first, counted, (*before.calls[-1:], fact.call))
+
+    def _add_needed(self, key: str, spans: Sequence[RecordSpan], own_writes: set[float]) -> None:
+        for before, after in pairwise(spans):
+            old, new = before.record, after.record
+            is_placed = new is not None and new.mod_revision == after.first
+            after.is_new = is_placed or not are_compatible(old, new)
+            after.is_own_write = after.first in own_writes
+            if after.is_new and not after.is_own_write and (new is None or new.document is not None):
+                earliest = after.first if is_placed else int(before.last) + 1
+                self.needed[key, new and new.document].append(NeededWrite(before, after, earliest))
+
+
+def order_of_facts(fact: KeyFact) -> tuple[int, bool, bool, int]:
+    is_placed = fact.record is not None and fact.record.mod_revision is not None
+    return fact.first, not fact.is_own_write, not is_placed, fact.call.end
+
+
+def add_fact(span: RecordSpan, fact: KeyFact) -> bool:
+    """Add a fact that begins within a span; return False if they contradict each other."""
+    old, new = span.record, fact.record
+    if not are_compatible(old, new) or (new and (new.mod_revision or 0) > span.first):
+        return False
+    if old and new and old != new:
+        record = PartialRecord(*[b if a is None else a for a, b in zip(old, new, strict=True)])  # type: ignore[arg-type]
+        if record != old and fact.call not in span.calls:
+            span.calls = (*span.calls, fact.call)
+        span.record = record
+    if fact.last > span.last:
+        span.last = fact.last
+        span.calls = (*span.calls[:-1], fact.call) if span.calls[2:] else (*span.calls, fact.call)
+    return True

@@ -1,0 +1,383 @@
+"""The dependency graph of transactions, and the search for cycles in it.
+
+An edge says that one moment precedes another. A serializable transaction is one moment. Under snapshot isolation a
+transaction has two moments, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed
+if the graph has no cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016). Read committed
+has no anti-dependencies (rw), and read uncommitted only the order of the writes.
+
+Reads do not always show that order. The remaining order is chosen pair by pair, and a choice is undone when it leads to
+a cycle (dynamic backtracking, Ginsberg 1993). So an accepted history has an execution, and no anomaly is overlooked.
+"""
+
+from bisect import bisect_left
+from collections import Counter, defaultdict, deque
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from heapq import heapify, heappop, heappush
+from itertools import chain, pairwise
+from typing import NamedTuple
+
+import msgspec
+
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.models.anomaly import Anomaly, DependencyCycle, Precedence
+from raftproof.judging.history.models.base import StepCounter
+from raftproof.judging.history.models.transactions.versions import INITIAL, READ_COMMITTED, READ_UNCOMMITTED, Versions
+from raftproof.judging.history.values import short_text
+
+MAX_CYCLES = 6
+"""Cycles in a report."""
+
+MAX_CLOSING_EDGES = 100
+"""To report a short cycle, the shortest ones through this many edges are compared."""
+
+CLOCK = 1 << 62
+"""In place of a transaction: the real time just after a completion. It sorts after all transactions."""
+
+DATA_KINDS = ("wr", "ww", "rw")
+KINDS = (*DATA_KINDS, "realtime", "process")
+
+
+class Moment(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
+    """A node: the snapshot or the commit of a transaction, or a tick of the CLOCK.
+
+    `position` is the event in the history near which it probably happened. The search starts with that order.
+    """
+
+    position: int
+    transaction: int
+
+
+class WriteOrder(NamedTuple):
+    """Two writers of a key, in an order. `key` is an index in the list of keys."""
+
+    key: int
+    earlier: int
+    later: int
+
+    def opposite(self) -> "WriteOrder":
+        return WriteOrder(self.key, self.later, self.earlier)
+
+
+class Dependency(msgspec.Struct, frozen=True, gc=False):
+    """An edge: `kind` is in KINDS, or "" within a transaction. It may exist only because of a `choice`."""
+
+    source: Moment
+    target: Moment
+    kind: str = ""
+    key: int = 0
+    choice: WriteOrder | None = None
+
+
+class Conflict(NamedTuple):
+    """Why a choice is impossible: together with other `choices`, it leads to one of these cycles."""
+
+    choices: frozenset[WriteOrder]
+    cycles: tuple[tuple[Dependency, ...], ...]
+
+
+class DependencyGraph:
+    """The committed transactions. One of unknown outcome has committed if a write of it was read."""
+
+    def __init__(self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: str, count: StepCounter) -> None:
+        self._calls = calls
+        self._keys = keys
+        self._level = level
+        self._count = count
+        read_writers = {writer for versions in keys for writer in (*versions.ordered, *versions.readers)}
+        self._commit = {
+            number: Moment(call.completed or call.invoked + 1, number)
+            for number, call in enumerate(calls)
+            if call.completed or number in read_writers
+        }
+        self._start = self._commit
+        # Lists of edges: networkx takes several times the time and the memory.
+        self._edges_from: dict[Moment, list[Dependency]] = defaultdict(list)
+        self._edges_to: dict[Moment, list[Dependency]] = defaultdict(list)  # empty until the first choice
+        if level.endswith("snapshot-isolation"):
+            self._start = {number: Moment(calls[number].invoked, number) for number in self._commit}
+            count(len(self._commit))
+            self._add_all(Dependency(self._start[number], commit) for number, commit in self._commit.items())
+        # For each key, the committed writers whose order no read shows.
+        self._unordered = [sorted((each.writes.keys() & self._commit.keys()) - set(each.ordered)) for each in keys]
+        self._rank: dict[Moment, int] = {}  # a topological order of the graph
+        self._chosen: dict[WriteOrder, None] = {}  # a set that keeps the order in which they were chosen
+        self._conflicts: dict[WriteOrder, Conflict] = {}  # the choices that are ruled out
+
+    def anomaly(self, max_staleness: int | None) -> Anomaly | None:
+        """Return an anomaly if there is one. A cycle that does not depend on time is preferred. Call this only once.
+
+        `max_staleness` adds a condition: a transaction follows those that completed this many events before it began.
+        """
+        self._add_all(self._data_edges())
+        self._add_all(self._time_edges(max_staleness))
+        if not self._sort():
+            cycle = self._short_cycle(DATA_KINDS) or self._short_cycle(KINDS)
+            assert cycle is not None
+            return self._anomaly([cycle])
+        if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
+            return None  # the other writes may have the order of the moments
+        conflict = self._order_versions()
+        return self._anomaly(conflict.cycles) if conflict else None
+
+    # Edges
+
+    def _add(self, edge: Dependency) -> None:
+        """Add the edge of a choice."""
+        self._count(1)
+        self._edges_from[edge.source].append(edge)
+        self._edges_to[edge.target].append(edge)
+
+    def _add_all(self, edges: Iterable[Dependency]) -> None:
+        """Add known edges, without counting them: they take time in proportion to the history."""
+        for edge in edges:
+            self._edges_from[edge.source].append(edge)
+
+    def _edges(self) -> Iterator[Dependency]:
+        return chain.from_iterable(self._edges_from.values())
+
+    def _data_edges(self) -> Iterator[Dependency]:
+        """Yield the edges that follow from the reads."""
+        for key, versions in enumerate(self._keys):
+            known_orders = list(pairwise(versions.ordered))
+            known_orders += [(versions.ordered[-1], later) for later in self._unordered[key]]
+            for writer, readers in versions.readers.items():
+                if writer == INITIAL or self._level == READ_UNCOMMITTED:
+                    continue
+                for reader in readers:
+                    yield Dependency(self._commit[writer], self._start[reader], "wr", key)
+                    if reader in versions.writes and reader != writer:
+                        known_orders.append((writer, reader))
+            for earlier, later in known_orders:
+                yield from self._order_edges(WriteOrder(key, earlier, later), is_known=True)
+
+    def _order_edges(self, order: WriteOrder, is_known: bool = False) -> Iterator[Dependency]:
+        """Yield the edges to the later writer: from the earlier one, and from the readers of the earlier version."""
+        key, earlier, later = order
+        choice = None if is_known else order
+        if earlier != INITIAL:
+            yield Dependency(self._commit[earlier], self._start[later], "ww", key, choice)
+        if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
+            return
+        for reader in self._keys[key].readers.get(earlier, ()):
+            if reader != later:
+                yield Dependency(self._start[reader], self._commit[later], "rw", key, choice)
+
+    def _time_edges(self, max_staleness: int | None) -> Iterator[Dependency]:
+        if "session" in self._level:
+            yield from self._process_edges()
+        if max_staleness is not None:
+            yield from self._realtime_edges(max_staleness)
+
+    def _process_edges(self) -> Iterator[Dependency]:
+        latest_commit: dict[Hashable, Moment] = {}
+        for number, start in self._start.items():
+            call = self._calls[number]
+            if call.process in latest_commit:
+                yield Dependency(latest_commit[call.process], start, "process")
+            if call.completed:
+                latest_commit[call.process] = self._commit[number]
+
+    def _realtime_edges(self, max_staleness: int) -> Iterator[Dependency]:
+        """Yield edges that put each transaction after those that completed before it.
+
+        Direct edges would be quadratic in number. So each commit precedes a tick of the clock, each tick the next one,
+        and each transaction follows the last tick before its invocation.
+        """
+        commits = sorted(moment for number, moment in self._commit.items() if self._calls[number].completed)
+        ticks = [Moment(commit.position, CLOCK) for commit in commits]
+        for tick, next_tick in pairwise(ticks):
+            yield Dependency(tick, next_tick)
+        for commit, tick in zip(commits, ticks, strict=True):
+            yield Dependency(commit, tick)
+        for number, start in self._start.items():
+            passed = bisect_left(ticks, Moment(self._calls[number].invoked - max_staleness, 0))
+            if passed:
+                yield Dependency(ticks[passed - 1], start, "realtime")
+
+    # The order of versions
+
+    def _sort(self) -> bool:
+        """Rank the moments, the earliest first where the edges allow it (Kahn). Return False if there is a cycle."""
+        waiting = Counter(edge.target for edge in self._edges())
+        ready = list({moment for moment in chain(self._commit.values(), self._edges_from) if moment not in waiting})
+        heapify(ready)
+        while ready:
+            moment = heappop(ready)
+            self._rank[moment] = len(self._rank)
+            for edge in self._edges_from[moment]:
+                waiting[edge.target] -= 1
+                if not waiting[edge.target]:
+                    heappush(ready, edge.target)
+        return not any(waiting.values())
+
+    def _order_versions(self) -> Conflict | None:
+        """Choose orders of writes until the order of the moments is an execution. Return a conflict if none is."""
+        is_execution = False
+        while not is_execution:
+            is_execution = True
+            for choice in self._contradicted():
+                is_execution = False
+                conflict = self._choose(choice)
+                if conflict:
+                    return conflict
+        return None
+
+    def _contradicted(self) -> Iterator[WriteOrder]:
+        """Yield consecutive versions whose edges disagree with the current order of all moments."""
+        rank = self._rank
+        for key, writers in enumerate(self._unordered):
+            self._count(len(writers) // 16)  # sorting a writer is far less work than adding an edge
+            for earlier, later in pairwise(sorted(writers, key=lambda writer: rank[self._commit[writer]])):
+                order = WriteOrder(key, earlier, later)
+                disagrees = any(rank[edge.source] > rank[edge.target] for edge in self._order_edges(order))
+                if disagrees and order.opposite() not in self._chosen:
+                    yield order
+
+    def _choose(self, choice: WriteOrder) -> Conflict | None:
+        """Make a choice or its opposite, or else reverse an earlier one. Return a conflict that no choice avoids."""
+        if not self._edges_to:  # only choices follow edges backwards, and many histories need none
+            for edge in self._edges():
+                self._edges_to[edge.target].append(edge)
+        while True:
+            for option in (choice, choice.opposite()):
+                if option not in self._conflicts and self._try(option):
+                    return None
+            one = self._conflicts[choice]
+            other = self._conflicts[choice.opposite()]
+            causes = one.choices | other.choices
+            cycles = (one.cycles + other.cycles)[: MAX_CYCLES + 1]  # one more shows that the list is incomplete
+            if not causes:
+                return Conflict(causes, cycles)
+            # Undo only the latest cause. The choices after it, and the conflicts that do not depend on it, stay.
+            choice = next(each for each in reversed(self._chosen) if each in causes)
+            self._undo(choice)
+            self._count(1 + len(self._conflicts) // 64)
+            self._conflicts = {each: why for each, why in self._conflicts.items() if choice not in why.choices}
+            self._conflicts[choice] = Conflict(causes - {choice}, cycles)
+
+    def _try(self, choice: WriteOrder) -> bool:
+        """Add the edges of a choice. If one closes a cycle, record the conflict instead, and return False."""
+        self._chosen[choice] = None
+        for edge in self._order_edges(choice):
+            if not self._reorder(edge):
+                cycle = self._cycle(edge)
+                causes = frozenset(each.choice for each in cycle if each.choice)
+                self._conflicts[choice] = Conflict(causes - {choice}, (cycle,))
+                self._undo(choice)
+                return False
+            self._add(edge)
+        return True
+
+    def _undo(self, choice: WriteOrder) -> None:
+        del self._chosen[choice]
+        for edge in self._order_edges(choice):
+            if edge in self._edges_from[edge.source]:
+                self._edges_from[edge.source].remove(edge)
+                self._edges_to[edge.target].remove(edge)
+
+    def _reorder(self, edge: Dependency) -> bool:
+        """Change the order of the moments for a new edge; False if it closes a cycle (Pearce & Kelly 2006)."""
+        if self._rank[edge.source] < self._rank[edge.target]:
+            return True
+        affected = range(self._rank[edge.target], self._rank[edge.source] + 1)
+        after = self._reachable(edge.target, affected, is_forward=True)
+        if edge.source in after:
+            return False
+        before = self._reachable(edge.source, affected, is_forward=False)
+        moved = sorted(before, key=self._rank.__getitem__) + sorted(after, key=self._rank.__getitem__)
+        free_ranks = sorted(self._rank[moment] for moment in moved)
+        self._rank.update(zip(moved, free_ranks, strict=True))
+        return True
+
+    def _reachable(self, start: Moment, ranks: range, is_forward: bool) -> set[Moment]:
+        edges = self._edges_from if is_forward else self._edges_to
+        found = {start}
+        frontier = {start}
+        while frontier:
+            neighbours = {edge.target if is_forward else edge.source for each in frontier for edge in edges[each]}
+            frontier = {moment for moment in neighbours - found if self._rank[moment] in ranks}
+            found |= frontier
+        self._count(len(found))
+        return found
+
+    # Reports
+
+    def _short_cycle(self, kinds: Collection[str]) -> tuple[Dependency, ...] | None:
+        """Return a cycle of these kinds that is easy to read: a short one, with few anti-dependencies; or None."""
+        import networkx as nx  # slow to import
+
+        unranked = (moment for moment in self._edges_from if moment not in self._rank)
+        edges = [edge for moment in unranked for edge in self._edges_from[moment] if edge.kind in ("", *kinds)]
+        graph = nx.DiGraph((edge.source, edge.target) for edge in edges)
+        components = [each for each in nx.strongly_connected_components(graph) if len(each) > 1]
+        components += [{moment} for moment in nx.nodes_with_selfloops(graph)]
+        if not components:
+            return None
+        smallest = min(components, key=lambda each: (len(each), min(each)))
+        inside = [edge for edge in edges if edge.source in smallest and edge.target in smallest]
+        allowed = set(inside)
+        closing = sorted(inside, key=lambda edge: (edge.source, edge.target, edge.kind))[:MAX_CLOSING_EDGES]
+        cycles = [self._cycle(edge, allowed) for edge in closing]
+        return min(cycles, key=lambda cycle: (len(cycle), sum(edge.kind == "rw" for edge in cycle)))
+
+    def _cycle(self, closing: Dependency, allowed: Collection[Dependency] | None = None) -> tuple[Dependency, ...]:
+        """Return a shortest cycle through an edge. Of parallel edges, it prefers those that need no choice."""
+        reached_by = {closing.target: closing}
+        frontier = deque([closing.target])
+        while closing.source not in reached_by:
+            for edge in sorted(
+                self._edges_from[frontier.popleft()], key=lambda each: (bool(each.choice), each.kind == "rw")
+            ):
+                is_useful = edge in allowed if allowed else self._rank[edge.target] <= self._rank[closing.source]
+                if is_useful and edge.target not in reached_by:
+                    reached_by[edge.target] = edge
+                    frontier.append(edge.target)
+        path = []
+        moment = closing.source
+        while moment != closing.target:
+            path.append(reached_by[moment])
+            moment = path[-1].source
+        return (closing, *reversed(path))
+
+    def _anomaly(self, cycles: Sequence[Sequence[Dependency]]) -> Anomaly:
+        shown = tuple(map(self._between_transactions, cycles[:MAX_CYCLES]))
+        calls = {edge.later.number: edge.later for cycle in shown for edge in cycle.edges}
+        reason = "the dependencies form a cycle"
+        if len(cycles) > 1:
+            reason += " for every order of the writes"
+        names = " or ".join(sorted(set(map(name_of_cycle, cycles))))
+        return Anomaly(names, reason, tuple(calls.values()), shown, has_more_cycles=len(cycles) > MAX_CYCLES)
+
+    def _between_transactions(self, cycle: Sequence[Dependency]) -> DependencyCycle:
+        """Return a cycle without the clock, and without the edges within a transaction."""
+        edges = [edge for edge in cycle if edge.kind]
+        precedences = []
+        for previous, edge in pairwise([edges[-1], *edges]):
+            earlier = self._calls[previous.target.transaction]
+            later = self._calls[edge.target.transaction]
+            precedences.append(Precedence(earlier, later, edge.kind, self._write_of(edge), edge.choice is not None))
+        return DependencyCycle(name_of_cycle(edges), tuple(precedences))
+
+    def _write_of(self, edge: Dependency) -> str:
+        """Return in words the write that an edge is about: its writer's last one of the key. "" for an edge of time."""
+        if edge.kind not in DATA_KINDS:
+            return ""
+        versions = self._keys[edge.key]
+        writer = edge.source if edge.kind == "wr" else edge.target
+        value = versions.writes[writer.transaction][-1]
+        return f"{versions.write_noun} of {short_text(value)} to key {short_text(versions.key)}"
+
+
+def name_of_cycle(cycle: Sequence[Dependency]) -> str:
+    """Return Adya's name for a cycle, with Elle's suffix if it needs real time or the order of a process."""
+    kinds = [edge.kind for edge in cycle if edge.kind]
+    if kinds.count("rw") > 1:
+        has_adjacent = ("rw", "rw") in pairwise([*kinds, kinds[0]])
+        name = "G2-item" if has_adjacent else "G-nonadjacent"
+    elif "rw" in kinds:
+        name = "G-single"
+    elif "wr" in kinds:
+        name = "G1c"
+    else:
+        name = "G0"
+    return "-".join([name, *{"realtime", "process"}.intersection(kinds)])

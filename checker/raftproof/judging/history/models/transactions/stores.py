@@ -1,0 +1,305 @@
+"""Models of stores whose operations are transactions: lists of reads and writes."""
+
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from copy import copy
+from graphlib import CycleError, TopologicalSorter
+from itertools import chain, groupby, pairwise
+from typing import Any, NamedTuple
+
+from raftproof.common.errors import FormatError
+from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import (
+    SEQUENTIAL,
+    KeyAccess,
+    Model,
+    SingleValueModel,
+    State,
+    StepCounter,
+    require,
+)
+from raftproof.judging.history.models.transactions.dependencies import DependencyGraph
+from raftproof.judging.history.models.transactions.versions import (
+    INITIAL,
+    READ_COMMITTED,
+    READ_UNCOMMITTED,
+    VersionRead,
+    Versions,
+)
+from raftproof.judging.history.values import Name, distinct, distinct_items, same, short_text
+
+ISOLATION_LEVELS = (
+    "strict-serializable",
+    "strong-session-serializable",
+    "serializable",
+    "strong-snapshot-isolation",
+    "strong-session-snapshot-isolation",
+    "snapshot-isolation",
+    SEQUENTIAL,
+    "repeatable-read",
+    READ_COMMITTED,
+    READ_UNCOMMITTED,
+)
+
+SAME_LEVELS = {SEQUENTIAL: "strong-session-serializable", "repeatable-read": "serializable"}
+"""Repeatable read allows only phantoms, and these models have no reads of predicates (Adya's PL-2.99)."""
+
+
+def spellings(*names: str) -> frozenset[Hashable]:
+    """Return names as texts, keywords and symbols."""
+    return frozenset(each for name in names for each in (name, Name(f":{name}"), Name(name)))
+
+
+READS = spellings("r", "read")
+
+MicroOperation = tuple[bool, Hashable, Any]
+"""Whether it is a read, the key and the value. A plain tuple, because a history has millions."""
+
+
+def actions(operation: Operation, result: Any) -> list[MicroOperation]:
+    """Return the writes of a transaction, and its reads if it has a result."""
+    if result is UNKNOWN:
+        requested: Any = operation.value
+        return [(False, action[1], action[2]) for action in requested if action[0] not in READS]
+    return [(function in READS, key, value) for function, key, value in result]
+
+
+class MultiRegister(SingleValueModel):
+    """Registers with `txn` [[:w key value] [:r key nil] ...], checked for linearizability. Values may repeat."""
+
+    name = "multi-register"
+    functions = frozenset({"txn"})
+    unit = "key"
+    writes = spellings("w", "write")
+
+    def initial(self) -> State:
+        return frozenset()
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        values = dict(state)
+        for is_read, key, value in actions(operation, result):
+            if not is_read:
+                values[distinct(key)] = value
+            elif not same(value, values.get(distinct(key), self.first)):
+                return None
+        return frozenset(values.items())
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return all(is_read for is_read, _, _ in actions(operation, result))
+
+    def observes(self, call: ClientCall) -> bool:
+        return any(is_read for is_read, _, _ in actions(call.operation, call.result))
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        read: list[Hashable] = []
+        written: list[Hashable] = []
+        for is_read, key, _ in actions(call.operation, call.result):
+            (read if is_read else written).append(key if call.operation.key is None else (call.operation.key, key))
+        return KeyAccess(read, written)
+
+    def check(self, operation: Operation, result: Any) -> None:
+        request = self._request_in(operation.value, is_result=False)
+        if result is not UNKNOWN:
+            require(same(request, self._request_in(result, True)), "the reads and writes of the invocation", result)
+
+    def _request_in(self, listed: Any, is_result: bool) -> tuple[Any, ...]:
+        """Return reads and writes as one flat list, without the values of reads. Raises ValueError if it is invalid."""
+        require(isinstance(listed, tuple), "a list of reads and writes", listed)
+        request: list[Any] = []
+        for action in listed if isinstance(listed, tuple) else ():
+            size = len(action) if isinstance(action, tuple) else 0
+            if (size == 3 or (size == 2 and not is_result)) and action[0] in READS:
+                request += action[:2]
+            elif size == 3 and action[0] in self.writes:
+                request += action
+            else:
+                write = min(each for each in self.writes if isinstance(each, str))
+                require(False, f"[:r key value] or [:{write} key value]", action)
+        return tuple(request)
+
+    def show(self, state: State) -> str:
+        return short_text(state)
+
+
+class KeyAnomaly(NamedTuple):
+    """An anomaly of one key. `transactions` are indexes in the list of calls."""
+
+    name: str
+    reason: str
+    transactions: tuple[int, ...]
+
+
+def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterator[KeyAnomaly]:
+    """Yield the anomalies of reads that no failure explains: even an aborted value is written once, at one time."""
+    if not reads:
+        return
+    order: TopologicalSorter[Hashable] = TopologicalSorter()
+    shown_by: dict[tuple[Hashable, Hashable], int] = {}
+    for reader, elements, own in reads:
+        items = distinct_items(elements + own)
+        if len(set(items)) < len(items):
+            yield KeyAnomaly("duplicate-elements", "an element occurs twice", (reader,))
+        shown_by |= dict.fromkeys(pairwise(items), reader)
+    for writer, values in versions.writes.items():
+        shown_by |= dict.fromkeys(pairwise(distinct_items(tuple(values))), writer)
+    for earlier, later in shown_by:
+        order.add(later, earlier)
+    try:
+        order.prepare()
+    except CycleError as error:
+        shown = tuple(dict.fromkeys(shown_by[pair] for pair in pairwise(error.args[1])))
+        yield KeyAnomaly("incompatible-order", "the transactions disagree on the order of the elements", shown)
+
+
+class ReadWriteRegister(MultiRegister):
+    """Registers with `txn` [[:w key value] [:r key nil] ...], checked against an isolation level."""
+
+    name = "rw-register"
+    write_noun = "write"
+    consistencies = ISOLATION_LEVELS
+    needs_search = False
+    likely_staleness: tuple[int, ...] = (0, 64)
+    """Executions that lag at most this many events behind real time are tried first: there are far fewer of them."""
+
+    _failed_writes: Collection[Hashable] = ()
+
+    def fitted(self, history: ClientHistory) -> Model:
+        model: Any = copy(super().fitted(history))
+        model._failed_writes = {
+            distinct((call.operation.key, key, value))
+            for call in history.failed
+            for _, key, value in actions(call.operation, UNKNOWN)
+        }
+        written = set()
+        for call in history.calls:
+            for _, key, value in actions(call.operation, UNKNOWN):
+                write = distinct((call.operation.key, key, value))
+                if write in written or same(value, model.first):
+                    problem = f"key {short_text(key)} gets the value {short_text(value)} twice: expected unique values"
+                    raise FormatError(history.name, call.line, problem)
+                written.add(write)
+        return model  # type: ignore[no-any-return]
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        level = SAME_LEVELS.get(consistency, consistency)
+        is_weak = level in (READ_COMMITTED, READ_UNCOMMITTED)
+        keys: dict[Hashable, Versions] = {}
+        for number, call in enumerate(calls):
+            for is_read, key, value in actions(call.operation, call.result):
+                versions = keys.get(distinct(key)) or keys.setdefault(distinct(key), Versions(key, self.write_noun))
+                if not is_read:
+                    versions.writes.setdefault(number, []).append(value)
+                elif not self._add_read(versions, number, value, is_weak):
+                    reason = f"a read of key {short_text(key)} contradicts earlier steps of its own transaction"
+                    yield Anomaly("internal", reason, (call,))
+        for versions in keys.values():
+            dirty_reads = versions.reads if level == READ_UNCOMMITTED else []
+            if dirty_reads:
+                self._forget_uncommitted(versions, calls)
+            for found in chain(self._find_writers(versions, level), impossible_reads(dirty_reads, versions)):
+                reason = f"key {short_text(versions.key)}: {found.reason}"
+                yield Anomaly(found.name, reason, tuple(calls[number] for number in found.transactions))
+        yield from self._cycles(calls, list(keys.values()), level, count)
+
+    def _forget_uncommitted(self, versions: Versions, calls: Sequence[ClientCall]) -> None:
+        """Take the values of failed transactions out of the reads. Those of unknown outcome may have failed, too."""
+        writers = versions.writers_by_value()
+        store = calls[0].operation.key
+
+        def counts(value: Any) -> bool:
+            writer = writers.get(distinct(value))
+            if writer is None:
+                return distinct((store, versions.key, value)) not in self._failed_writes
+            return calls[writer].completed is not None
+
+        versions.reads = [read._replace(elements=tuple(filter(counts, read.elements))) for read in versions.reads]
+
+    def _cycles(
+        self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: str, count: StepCounter
+    ) -> Iterator[Anomaly]:
+        def anomaly_with(max_staleness: int | None) -> Anomaly | None:
+            return DependencyGraph(calls, keys, level, count).anomaly(max_staleness)
+
+        if level in ("strict-serializable", "strong-snapshot-isolation"):
+            anomaly = anomaly_with(max_staleness=0)
+        elif level not in (READ_COMMITTED, READ_UNCOMMITTED) and any(
+            anomaly_with(staleness) is None for staleness in self.likely_staleness
+        ):
+            anomaly = None
+        else:
+            anomaly = anomaly_with(max_staleness=None)
+        if anomaly:
+            yield anomaly
+
+    def _add_read(self, versions: Versions, reader: int, value: Any, may_differ: bool) -> bool:
+        """Record a read; return whether it has its transaction's writes, and what that has read before."""
+        if own := versions.writes.get(reader):
+            return same(value, own[-1])
+        return versions.add_read(VersionRead(reader, () if same(value, self.first) else (value,)), may_differ)
+
+    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
+        """Record who reads each version. Yield the anomalies of reads whose values are no committed version."""
+        writers = versions.writers_by_value()
+        for reader, elements, _ in versions.reads:
+            if not all(map(writers.__contains__, distinct_items(elements))):
+                value = next(value for value in elements if distinct(value) not in writers)
+                reason = f"{short_text(value)} is read, but its write failed or is not in the history"
+                yield KeyAnomaly("G1a", reason, (reader,))
+            writer = writers[distinct(elements[-1])] if elements else INITIAL
+            if writer != INITIAL and level != READ_UNCOMMITTED and not same(elements[-1], versions.writes[writer][-1]):
+                reason = f"{short_text(elements[-1])} is read, but it is only an intermediate write of its transaction"
+                yield KeyAnomaly("G1b", reason, (writer, reader))
+            versions.readers[writer].append(reader)
+
+
+class ListAppend(ReadWriteRegister):
+    """Lists with `txn` [[:append key value] [:r key nil] ...], checked against an isolation level."""
+
+    name = "list-append"
+    writes = spellings("append")
+    write_noun = "append"
+    likely_staleness = ()
+    with_initial_value = Model.with_initial_value
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        lists = dict(state)
+        for is_read, key, value in actions(operation, result):
+            items = lists.get(distinct(key), ())
+            if not is_read:
+                lists[distinct(key)] = (*items, value)
+            elif not same(value or (), items):
+                return None
+        return frozenset(lists.items())
+
+    def check(self, operation: Operation, result: Any) -> None:
+        super().check(operation, result)
+        for is_read, _, value in actions(operation, result):
+            require(not is_read or isinstance(value, tuple | None), "a list or nil", value)
+
+    def _add_read(self, versions: Versions, reader: int, value: Any, may_differ: bool) -> bool:
+        items = value or ()
+        own = tuple(versions.writes.get(reader, ()))
+        before_own = items[: len(items) - len(own)]
+        has_own = not own or same(before_own + own, items)
+        return has_own and versions.add_read(VersionRead(reader, before_own, own if may_differ else ()), may_differ)
+
+    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
+        """Also record the order of the versions: the longest read shows it, and all others must be its prefixes."""
+        yield from super()._find_writers(versions, level)
+        lists = [(read.reader, read.elements + read.own) for read in versions.reads]
+        witness, longest = max(lists, key=lambda each: len(each[1]), default=(INITIAL, ()))
+        order = distinct_items(longest)
+        if len(set(order)) < len(order):
+            yield KeyAnomaly("duplicate-elements", "an element occurs twice", (witness,))
+        for reader, items in lists:
+            if distinct_items(items) != order[: len(items)]:
+                yield KeyAnomaly("incompatible-order", "neither read is a prefix of the other", (reader, witness))
+        writers = versions.writers_by_value()
+        groups = [(writer, tuple(values)) for writer, values in groupby(order, key=writers.__getitem__)]
+        for number, (writer, values) in enumerate(groups, 1):
+            appended = distinct_items(tuple(versions.writes[writer]))
+            # The last transaction may still be open. If its reader must not see that, it is G1b.
+            if values != (appended[: len(values)] if number == len(groups) else appended):
+                reason = "the appends of a transaction are not read together and in order"
+                yield KeyAnomaly("G0", reason, (writer, witness))
+            versions.ordered.append(writer)

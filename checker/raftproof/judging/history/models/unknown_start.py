@@ -1,0 +1,147 @@
+"""Models for `--initial unknown`: each key began with some value of its own, which the history does not record.
+
+The value is unknown, but it is fixed. The first operation that reveals the value therefore changes the model's state,
+and all later operations must agree with that one. As a result, a read is not free of effects in these models.
+"""
+
+from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any
+
+from raftproof.judging.history.events import UNKNOWN, ClientCall, Operation
+from raftproof.judging.history.models.base import KeyValue, Model, Register, SingleValueModel, State
+from raftproof.judging.history.models.transactions.stores import MultiRegister, actions
+from raftproof.judging.history.models.workloads import Bank
+from raftproof.judging.history.refusals import Refusal
+from raftproof.judging.history.values import distinct, same, text_of
+
+
+class Arbitrary(Enum):
+    """The `initial` argument of `judge_history` which says that each key began with an unknown value."""
+
+    ARBITRARY = "unknown"
+
+
+ARBITRARY = Arbitrary.ARBITRARY
+
+
+@dataclass(frozen=True)
+class UnseenValue:
+    """What is known about the value of a key that no operation has read or overwritten yet.
+
+    Attributes:
+        excluded: The `distinct` forms of the values that failed compare-and-sets have ruled out.
+        suffix: The text that was appended to the initial value, or None if there was no append.
+    """
+
+    excluded: frozenset[Hashable] = frozenset()
+    suffix: str | None = None
+
+    def may_be(self, value: Any) -> bool:
+        has_suffix = self.suffix is None or (isinstance(value, str) and value.endswith(self.suffix))
+        return has_suffix and distinct(value) not in self.excluded
+
+    def after_append(self, text: str) -> "UnseenValue":
+        excluded = {value + text for value in self.excluded if isinstance(value, str)}
+        if self.may_be(None):  # appending to a missing key gives the same result as appending to ""
+            excluded.discard(text)
+        return UnseenValue(frozenset(excluded), (self.suffix or "") + text)
+
+
+class UnknownStart(SingleValueModel):
+    """The base class of these models. It turns off the shortcuts that rely on a known initial value."""
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return result is UNKNOWN and super().is_read(operation, result)
+
+    def shows_no_write(self, call: ClientCall) -> bool:
+        return super().is_read(call.operation, call.result)  # any result may be the initial value
+
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        return SingleValueModel.without_unseen_writes(self, calls)
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        return self.without_unseen_writes(calls)
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        return Model.earliest_positions(self, stale, calls)
+
+    def assumptions(self) -> tuple[str, ...]:
+        return (f"each {self.unit} began with an unknown value",)
+
+
+class UnknownSingleValue(UnknownStart):
+    """A register or a key whose state is an `UnseenValue` until an operation determines the value."""
+
+    def initial(self) -> State:
+        return (UnseenValue(),)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        (value,) = state
+        if not isinstance(value, UnseenValue):
+            return super().step(state, operation, result)
+        if result is Refusal.NOT_FOUND or (operation.function == "delete" and result is False):
+            return (self.absent,) if value.may_be(self.absent) else None
+        return self._step_from_unseen(value, operation, result)
+
+    def _step_from_unseen(self, value: UnseenValue, operation: Any, result: Any) -> State | None:
+        match operation.function:
+            case "write" | "put":
+                return (operation.value,)
+            case "delete":
+                return (self.absent,)
+            case "append":
+                return (value.after_append(operation.value),)
+            case "cas":
+                expected, new = operation.value
+                if result is False:
+                    return (replace(value, excluded=value.excluded | {distinct(expected)}),)
+                # If the outcome is unknown, the search also tries the order in which the operation has no effect.
+                if value.may_be(expected):
+                    return (new,)
+        if result is UNKNOWN:
+            return (value,)
+        return (result,) if operation.function == self.reads and value.may_be(result) else None
+
+    def show(self, state: Any) -> str:
+        (value,) = state
+        if not isinstance(value, UnseenValue):
+            return super().show(state)
+        return f"an unknown value that ends with {text_of(value.suffix)}" if value.suffix else "an unknown value"
+
+
+class UnknownRegister(UnknownSingleValue, Register):
+    """The `register` model with an unknown initial value."""
+
+
+class UnknownKeyValue(UnknownSingleValue, KeyValue):
+    """The `keyvalue` model with an unknown initial value for each key."""
+
+
+class UnknownMultiRegister(UnknownStart, MultiRegister):
+    """The `multi-register` model with unknown initial values. Its state contains only the keys with known values."""
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        values = dict(state)
+        for is_read, key, value in actions(operation, result):
+            if is_read and not same(value, values.get(distinct(key), value)):
+                return None
+            values[distinct(key)] = value
+        return frozenset(values.items())
+
+
+def with_unknown_start(model: Model) -> Model:
+    """Return the variant of a built-in model that starts from unknown values. Raises ValueError if there is none."""
+    if type(model) is Register:
+        return UnknownRegister()
+    if type(model) is KeyValue:
+        return UnknownKeyValue(model.absent)
+    if type(model) is MultiRegister:
+        return UnknownMultiRegister()
+    if isinstance(model, Bank):
+        return type(model)(None)
+    raise ValueError(
+        f"the {model.name} model needs a known initial state; only register, keyvalue, multi-register and the banks "
+        "can start from unknown values. Choose one of these with --model, or give the initial value"
+    )

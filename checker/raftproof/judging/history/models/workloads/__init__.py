@@ -1,0 +1,12 @@
+"""Models for Jepsen's tests of locks, counters, queues, sets and banks.
+
+Their invariants are similar to Jepsen's checkers. They follow from linearizability, and need no search.
+"""
+
+from raftproof.judging.history.models.workloads.bank import Bank, OverdraftBank
+from raftproof.judging.history.models.workloads.counter import Counter
+from raftproof.judging.history.models.workloads.growing_set import GrowingSet
+from raftproof.judging.history.models.workloads.mutex import Mutex
+from raftproof.judging.history.models.workloads.queue import Queue
+
+__all__ = ["Bank", "Counter", "GrowingSet", "Mutex", "OverdraftBank", "Queue"]

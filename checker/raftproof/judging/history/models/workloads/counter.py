@@ -1,0 +1,116 @@
+"""The model of a counter.
+
+Jepsen only checks that a read is between the least and the greatest possible sum. The invariant here is sharper: the
+read must be one of the possible sums. These are kept as intervals, which merge if the amounts are small.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from raftproof.judging.history.events import UNKNOWN, Operation
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import FINAL_READS, Model, StepCounter, require
+from raftproof.judging.history.models.workloads.common import Workload, answered, in_order_of_events
+
+FREE_INTERVALS = 100
+"""Intervals of sums that do not count for the limit of a search: it stops exponential work, not long histories."""
+
+
+Interval = tuple[int, int]
+"""The whole numbers from `low` to `high`, both included. A plain pair, because there may be exponentially many."""
+
+
+class OpenRead(NamedTuple):
+    """The sum of the additions that completed before a read began, and the amounts of those concurrent with it."""
+
+    completed_sum: int
+    concurrent: list[int]
+
+
+class Counter(Workload):
+    """An integer counter that supports `add` n and `read`. A read of nil stands for the initial value."""
+
+    name = "counter"
+    functions = frozenset({"add", "read"})
+    consistencies = (*Workload.consistencies, FINAL_READS)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> Any:
+        if operation.function == "add":
+            return state + operation.value
+        return state if self._number(result) in (state, UNKNOWN) else None
+
+    def _number(self, result: Any) -> Any:
+        """Return the number that a read saw. A key-value store has no entry for a counter before its first addition."""
+        return self.first if result is None else result
+
+    def with_initial_value(self, value: Any) -> Model:
+        return super().with_initial_value(self._number(value))
+
+    def check(self, operation: Operation, result: Any) -> None:
+        number = operation.value if operation.function == "add" else self._number(result)
+        require(type(number) is int, "a whole number", number)
+        require(operation.function == "read" or result is None, "no result of add", result)
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """Check that each read includes all additions completed before it, plus a subset of the concurrent ones."""
+        if consistency == FINAL_READS:
+            yield from self._wrong_final_reads(calls, count)
+            return
+        completed_sum = self.first
+        unknown_sums = [(0, 0)]  # of the additions that never complete
+        open_additions: dict[int, int] = {}  # the amounts of the others, by the number of the operation
+        open_reads: dict[int, OpenRead] = {}
+        for position, call in in_order_of_events(calls):
+            is_addition = call.operation.function == "add"
+            amount = call.operation.value
+            if call.completed is None:
+                if is_addition:
+                    unknown_sums = with_optional(unknown_sums, [amount], count)
+            elif is_addition and position == call.invoked:
+                open_additions[call.number] = amount
+                for read in open_reads.values():
+                    read.concurrent.append(amount)
+            elif is_addition:
+                completed_sum += open_additions.pop(call.number)
+            elif position == call.invoked:
+                open_reads[call.number] = OpenRead(completed_sum, list(open_additions.values()))
+            else:
+                read = open_reads.pop(call.number)
+                optional = with_optional(unknown_sums, read.concurrent, count)
+                yield from wrong_sum(call, self._number(call.result), shifted(optional, read.completed_sum))
+
+    def _wrong_final_reads(self, calls: Sequence[Any], count: StepCounter) -> Iterator[Anomaly]:
+        """As in Maelstrom, time does not count: a final read has all acknowledged additions."""
+        additions = [call for call in calls if call.operation.function == "add"]
+        known = self.first + sum(call.operation.value for call in additions if call.completed is not None)
+        unknown = [call.operation.value for call in additions if call.completed is None]
+        possible = with_optional([(known, known)], unknown, count)
+        for read in answered(calls, "read"):
+            yield from wrong_sum(read, self._number(read.result), possible) if read.is_final else ()
+
+
+def wrong_sum(read: Any, seen: int, possible: Sequence[Interval]) -> Iterator[Anomaly]:
+    least, _ = possible[0]
+    _, most = possible[-1]
+    if not least <= seen <= most:
+        yield Anomaly("out-of-bounds", f"the additions allow only {least} to {most}", (read,))
+    elif not any(low <= seen <= high for low, high in possible):
+        yield Anomaly("unexpected", f"no subset of the pending additions gives {seen}", (read,))
+
+
+def shifted(sums: Sequence[Interval], amount: int) -> list[Interval]:
+    return [(low + amount, high + amount) for low, high in sums]
+
+
+def with_optional(sums: list[Interval], amounts: Sequence[int], count: StepCounter) -> list[Interval]:
+    """Return the sums after adding any subset of the amounts. The intervals are sorted and disjoint."""
+    for amount in amounts:
+        count(max(0, len(sums) - FREE_INTERVALS))
+        merged: list[Interval] = []
+        for low, high in sorted(sums + shifted(sums, amount)):
+            if merged and low <= merged[-1][1] + 1:  # it touches the previous interval
+                low, previous_high = merged.pop()
+                high = max(high, previous_high)
+            merged.append((low, high))
+        sums = merged
+    return sums

@@ -1,0 +1,287 @@
+"""The model of a queue.
+
+A queue is hard for the search: each order of concurrent enqueues is a different state, and a wrong order becomes
+apparent only when the elements are taken, much later. So the search is first *guided*: it looks ahead at the order in
+which they are taken.
+
+With unique elements and no drain, no search is needed. Such a history is linearizable unless an element is invented,
+repeated or overtaken, or the queue seems empty while it cannot be (Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented
+Linearizability Proofs", 2013).
+"""
+
+import math
+from bisect import bisect_left
+from collections import Counter as Multiset
+from collections import deque
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from copy import copy
+from typing import Any, NamedTuple
+
+from raftproof.common.wording import counted
+from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import (
+    INVARIANTS,
+    LINEARIZABLE,
+    KeyAccess,
+    Model,
+    State,
+    StepCounter,
+    require,
+)
+from raftproof.judging.history.models.workloads.common import (
+    Workload,
+    answered,
+    by_key,
+    has_final_answer,
+    in_order_of_events,
+)
+from raftproof.judging.history.refusals import Refusal
+from raftproof.judging.history.values import ResultAtRevision, distinct, same, short_text
+
+MAX_COMPARED = 32
+"""Elements at the end of a queue that a new one is compared with."""
+
+
+class Taken(NamedTuple):
+    """An element that a dequeue or a drain returned, and its place in that result."""
+
+    call: ClientCall
+    place: int
+    value: Hashable
+
+    def precedes(self, other: "Taken") -> bool:
+        """Return whether this element certainly left the queue before another one."""
+        if self.call is other.call:
+            return self.place < other.place
+        return self.call.end < other.call.invoked
+
+
+class Queue(Workload):
+    """First in, first out: `enqueue` v, `dequeue` (nil if it is empty), and `drain`, which returns all elements."""
+
+    name = "queue"
+    functions = frozenset({"enqueue", "dequeue", "drain"})
+
+    # Only a guide has these.
+    _taken: Mapping[Hashable, Taken] = {}  # by key and element
+    _knows_all = False  # whether every dequeue and drain has a result
+
+    def fitted(self, history: ClientHistory) -> Model:
+        model = copy(super().fitted(history))
+        requests = [call.operation for call in history.calls]
+        elements = [distinct((each.key, each.value)) for each in requests if each.function == "enqueue"]
+        has_drain = any(each.function == "drain" for each in requests)
+        model.needs_search = bool(model.initial()) or has_drain or len(set(elements)) < len(elements)
+        return model
+
+    def guided(self, calls: Sequence[ClientCall]) -> Model:
+        guide = Queue(self.first)
+        guide._taken = {(taken.call.operation.key, taken.value): taken for taken in taken_in(calls)}
+        guide._knows_all = all(call.completed or call.operation.function == "enqueue" for call in calls)
+        return guide
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Keep an enqueue of unknown outcome only if its element is dequeued, and order it before that dequeue."""
+        taken = [(each.value, each.call) for each in taken_in(calls)]
+        elements = {distinct(value) for value, _ in taken}
+        needed = [
+            call
+            for call in calls
+            if call.completed or call.operation.function != "enqueue" or distinct(call.operation.value) in elements
+        ]
+        return with_deadlines(needed, lambda each: [each.value] * (each.function == "enqueue"), taken, self.first)
+
+    def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
+        """Return whether a new element is taken before another one that is in the queue."""
+        new = self._taken.get((enqueue.key, enqueue.value))
+        old = self._taken.get((enqueue.key, other))
+        if new is None:
+            return False
+        return self._knows_all if old is None else new.precedes(old)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        if operation.function == "enqueue":
+            is_hopeless = self._taken and any(self._overtakes(operation, other) for other in state[-MAX_COMPARED:])
+            return None if is_hopeless else (*state, operation.value)
+        if operation.function == "drain":
+            taken = state
+            rest = ()
+        else:
+            taken = state[0] if state else None
+            rest = state[1:]
+        return rest if result is UNKNOWN or same(taken, result) else None
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == "dequeue" and result is None
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {("dequeue", Refusal.EMPTY): None, ("drain", Refusal.EMPTY): ()}
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if operation.function == "enqueue":
+            require(operation.value is not None, "an element", None)
+        elif operation.function == "dequeue":
+            require(not isinstance(result, ResultAtRevision), "no revision", result)
+        else:
+            require(isinstance(result, tuple), "a list", result)
+
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        if consistency == INVARIANTS:
+            failed = set(map(id, history.failed))
+            for calls in by_key(history):
+                if not self._never_taken(answered(calls, "enqueue"), calls):
+                    continue
+                drains = [call for call in calls if call.operation.function == "drain" and id(call) not in failed]
+                if any(drain.completed is None for drain in drains):
+                    return (
+                        "elements are never taken: either they were lost, or a drain with an unknown outcome took them"
+                    )
+                if not has_final_answer(calls, "dequeue", "drain"):
+                    return "elements are never taken, and no final dequeue or drain shows whether they are lost"
+        return super().lacks_evidence(history, consistency)
+
+    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        yield from super().gaps(history, consistency)
+        if left := sum(self._never_taken(answered(calls, "enqueue"), calls).total() for calls in by_key(history)):
+            yield f"{counted(left, 'element was', 'elements were')} never dequeued"
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        return KeyAccess()  # a dequeue shows only one element, so `gaps` counts elements instead
+
+    def _never_taken(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Multiset[Hashable]:
+        """Return the initial elements and those of some enqueues, without those that any operation takes."""
+        elements = Multiset(map(distinct, self.first))
+        elements.update(distinct(call.operation.value) for call in enqueues)
+        return elements - Multiset(distinct(taken.value) for taken in taken_in(calls))
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        enqueues = [call for call in calls if call.operation.function == "enqueue"]
+        yield from self._taken_too_often(enqueues, calls)
+        if consistency == LINEARIZABLE:
+            offered = Multiset(map(distinct, self.first))
+            offered.update(distinct(call.operation.value) for call in enqueues)
+            yield from reordered([call for call in enqueues if offered[distinct(call.operation.value)] == 1], calls)
+        yield from self._lost(calls)
+        if consistency == LINEARIZABLE and not self.needs_search:
+            stays = stays_in(calls)
+            yield from overtaken_for_good(stays)
+            yield from wrongly_empty(stays, answered(calls, "dequeue"))
+
+    def _taken_too_often(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+        """No element is dequeued more often than it had been enqueued by then."""
+        waiting = deque(enqueues)
+        offered = Multiset(map(distinct, self.first))
+        times_taken = Multiset[Hashable]()
+        for taken in sorted(taken_in(calls), key=lambda taken: taken.call.end):
+            while waiting and waiting[0].invoked < taken.call.end:
+                offered[distinct(waiting.popleft().operation.value)] += 1
+            element = distinct(taken.value)
+            times_taken[element] += 1
+            if times_taken[element] > offered[element]:
+                reason = f"{short_text(taken.value)} is dequeued more often than it had been enqueued by then"
+                yield Anomaly("duplicated" if offered[element] else "unexpected", reason, (taken.call,))
+
+    def _lost(self, calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+        """Every element is taken if it was enqueued before the queue was last found empty."""
+        takes = answered(calls, "drain", "dequeue")
+        empties = [call for call in takes if call.result is None or call.operation.function == "drain"]
+        unknown = Multiset(call.operation.function for call in calls if call.completed is None)
+        # A drain of unknown outcome may have taken any number of elements, a dequeue one.
+        if not empties or unknown["drain"]:
+            return
+        empty = empties[-1]
+        before = [call for call in answered(calls, "enqueue") if call.end < empty.invoked]
+        lost = self._never_taken(before, calls)
+        if lost.total() > unknown["dequeue"]:
+            causes = [call for call in before if distinct(call.operation.value) in lost]
+            yield Anomaly("lost", "elements are never taken, although the queue became empty", (*causes, empty))
+
+
+def taken_in(calls: Sequence[ClientCall]) -> Iterator[Taken]:
+    for call in answered(calls, "dequeue", "drain"):
+        if call.operation.function == "drain":
+            for place, value in enumerate(call.result):
+                yield Taken(call, place, value)
+        elif call.result is not None:
+            yield Taken(call, 0, call.result)
+
+
+def reordered(unique_enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+    """No element leaves the queue before one whose enqueue completed before its own began."""
+    taken_by_value = {distinct(taken.value): taken for taken in taken_in(calls)}
+    # Of the completed enqueues, only the one whose element is taken last can show a fault.
+    last_enqueue: Any = None
+    last: Taken | None = None
+    for position, enqueue in in_order_of_events(unique_enqueues):
+        taken = taken_by_value.get(distinct(enqueue.operation.value))
+        if taken is None:
+            continue
+        if position == enqueue.completed:
+            if last is None or (taken.call.invoked, taken.place) > (last.call.invoked, last.place):
+                last_enqueue = enqueue
+                last = taken
+        elif last and taken.precedes(last):
+            causes = tuple({last.call, last_enqueue, enqueue, taken.call})
+            yield Anomaly("reordered", f"{short_text(enqueue.operation.value)} overtakes an earlier element", causes)
+
+
+class Stay(NamedTuple):
+    """A unique element: its enqueue, and its dequeue if it can have one."""
+
+    enqueue: ClientCall
+    dequeue: ClientCall | None
+
+    @property
+    def leaves_from(self) -> float:
+        """The element is certainly in the queue from the completion of its enqueue up to this position."""
+        return self.dequeue.invoked if self.dequeue else math.inf
+
+    @property
+    def calls(self) -> tuple[ClientCall, ...]:
+        return (self.enqueue, self.dequeue) if self.dequeue else (self.enqueue,)
+
+
+def stays_in(calls: Sequence[ClientCall]) -> list[Stay]:
+    """Dequeues of unknown outcome get the elements that no other has: the earliest the oldest, which is never worse."""
+    takers = {distinct(taken.value): taken.call for taken in taken_in(calls)}
+    unknown = (call for call in calls if call.completed is None and call.operation.function == "dequeue")
+    enqueues = [call for call in calls if call.operation.function == "enqueue"]
+    stays = []
+    for enqueue in sorted(enqueues, key=lambda call: call.completed or math.inf):
+        taker = takers.get(distinct(enqueue.operation.value))
+        if taker or enqueue.completed:
+            stays.append(Stay(enqueue, taker or next(unknown, None)))
+    return stays
+
+
+def overtaken_for_good(stays: Sequence[Stay]) -> Iterator[Anomaly]:
+    """No element is taken while an earlier one is certainly there. `stays` are sorted by the ends of their enqueues."""
+    waiting = deque(stay for stay in stays if stay.enqueue.completed)
+    longest: Stay | None = None
+    for stay in sorted(stays, key=lambda each: each.enqueue.invoked):
+        while waiting and waiting[0].enqueue.end < stay.enqueue.invoked:
+            longest = max(filter(None, (longest, waiting.popleft())), key=lambda each: each.leaves_from)
+        if longest and stay.dequeue and (stay.dequeue.completed or math.inf) < longest.leaves_from:
+            new, old = (short_text(each.enqueue.operation.value) for each in (stay, longest))
+            yield Anomaly("lost", f"{new} is taken, but the earlier {old} is not", (longest.enqueue, *stay.calls))
+
+
+def wrongly_empty(stays: Sequence[Stay], dequeues: Sequence[ClientCall]) -> Iterator[Anomaly]:
+    """At some moment of a dequeue that finds no element, none is certainly there."""
+    periods: list[list[Stay]] = []  # without a gap; each of its stays ends later than the one before
+    for stay in stays:
+        if stay.enqueue.completed is None or stay.leaves_from < stay.enqueue.end:
+            continue
+        if not periods or periods[-1][-1].leaves_from < stay.enqueue.end:
+            periods.append([stay])
+        elif periods[-1][-1].leaves_from < stay.leaves_from:
+            periods[-1].append(stay)
+    for empty in (call for call in dequeues if call.result is None):
+        begun = bisect_left(periods, empty.invoked, key=lambda period: period[0].enqueue.end)
+        if begun and empty.end < periods[begun - 1][-1].leaves_from:
+            during = [
+                each for each in periods[begun - 1] if each.enqueue.end < empty.end and empty.invoked < each.leaves_from
+            ]
+            causes = (empty, *(call for stay in during for call in stay.calls))
+            yield Anomaly("not-empty", "the queue was never empty during this dequeue", causes)

@@ -1,0 +1,61 @@
+"""Split a history into parts without common keys.
+
+A history is linearizable if and only if each part is (P-compositionality, Horn & Kroening 2015). The cost of a search
+is exponential in the number of concurrent operations, so many small searches are far cheaper than a large one.
+"""
+
+from collections import defaultdict
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass
+
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.values import distinct
+
+KeySet = dict[Hashable, Hashable]
+"""Keys by their `distinct` forms. A plain set would confuse the keys 1 and true."""
+
+
+@dataclass(frozen=True)
+class HistoryPart:
+    """Operations that are judged together, and their keys. Empty `keys` means all keys."""
+
+    keys: tuple[Hashable, ...]
+    calls: tuple[ClientCall, ...]
+
+
+def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
+    """Return the parts of a history in the order of their first operations.
+
+    Operations with common keys belong to the same part, also indirectly.
+    """
+    key_sets: list[KeySet] = []
+    for call in calls:
+        keys = model.keys(call.operation)
+        if keys is None:
+            return [HistoryPart((), tuple(calls))]
+        key_sets.append({distinct(key): key for key in keys})
+    representative = representatives(key_sets)
+    part_keys: dict[Hashable, KeySet] = defaultdict(dict)
+    part_calls: dict[Hashable, list[ClientCall]] = defaultdict(list)
+    for call, key_set in zip(calls, key_sets, strict=True):
+        # An operation without keys is a part of its own.
+        part = representative[next(iter(key_set))] if key_set else call
+        part_keys[part] |= key_set
+        part_calls[part].append(call)
+    return [
+        HistoryPart(tuple(sorted(part_keys[part].values(), key=repr)), tuple(members))
+        for part, members in part_calls.items()
+    ]
+
+
+def representatives(key_sets: Sequence[KeySet]) -> dict[Hashable, Hashable]:
+    """Map each key to one key of its part."""
+    if all(len(key_set) <= 1 for key_set in key_sets):
+        return {key: key for key_set in key_sets for key in key_set}
+    from networkx.utils import UnionFind  # slow to import
+
+    connected: UnionFind[Hashable] = UnionFind()
+    for key_set in key_sets:
+        connected.union(*key_set)
+    return {key: connected[key] for key in connected}

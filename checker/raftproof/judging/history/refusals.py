@@ -1,0 +1,56 @@
+"""Failure reasons that reveal the state of a store, such as Maelstrom's `:key-does-not-exist`."""
+
+from enum import Enum
+from typing import Any
+
+from raftproof.judging.history.values import MappingItems, name_of, to_hashable
+
+
+class Refusal(Enum):
+    """The reason that a store gave for refusing an operation, such as "not found". See `Model.refusals`."""
+
+    NOT_FOUND = "not found"
+    MISMATCH = "mismatch"
+    EMPTY = "empty"
+    INSUFFICIENT_FUNDS = "insufficient funds"
+
+    def __str__(self) -> str:
+        return self.value
+
+
+REFUSALS = {
+    "key-does-not-exist": Refusal.NOT_FOUND,
+    "key-not-found": Refusal.NOT_FOUND,
+    "not-found": Refusal.NOT_FOUND,
+    "precondition-failed": Refusal.MISMATCH,
+    "compare-failed": Refusal.MISMATCH,
+    "cas-mismatch": Refusal.MISMATCH,
+    "mismatch": Refusal.MISMATCH,
+    "empty": Refusal.EMPTY,
+    "exhausted": Refusal.EMPTY,
+    "insufficient-funds": Refusal.INSUFFICIENT_FUNDS,
+    "negative": Refusal.INSUFFICIENT_FUNDS,
+}
+"""Only names with one meaning belong here, because a wrong guess rejects a correct store.
+
+`:conflict` and `:cas-failed` may also mean contention. Jepsen's lock clients answer `:not-held` and `:already-held`
+from their own memory, without asking the store.
+"""
+
+
+def refusal_of(error: Any) -> Refusal | None:
+    """Return the refusal that an error names: as a whole, at the start of a list, or as a value of a map."""
+    error = to_hashable(error)
+    match error:
+        case tuple():
+            names = list(error[:1])
+        case MappingItems(pairs):
+            names = [value for _, value in pairs]
+        case _:
+            names = [error]
+    found = {REFUSALS.get(normal_form(name)) for name in names} - {None}
+    return found.pop() if len(found) == 1 else None
+
+
+def normal_form(name: Any) -> str:
+    return (name_of(name) or "").lower().replace("_", "-").replace(" ", "-")

@@ -1,0 +1,77 @@
+"""The result of `judge_history`."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from raftproof.common.wording import counted
+from raftproof.judging.history.events import (
+    ClientCall,
+    ClientHistory,
+)
+from raftproof.judging.history.explanation import (
+    HistoryExplanation,
+)
+from raftproof.judging.history.gaps import hardly_succeeded
+from raftproof.judging.history.linearizability import SearchResult
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import LINEARIZABLE, Model
+from raftproof.judging.history.parts import HistoryPart
+from raftproof.judging.judgement import Doubt, Judgement, Violation
+
+
+class PartVerdict(NamedTuple):
+    """A part of a history, and the result of its search."""
+
+    part: HistoryPart
+    found: SearchResult
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryJudgement(Judgement):
+    """The result of `judge_history`. `str()` returns the report.
+
+    A violation comes with either an `explanation` or an `anomaly`.
+
+    Attributes:
+        model: The model of the store, set up to start from this history's initial value.
+        history: The operations that were judged.
+        consistency: The consistency model that was checked, such as "linearizable" or "snapshot-isolation".
+        parts: The groups of keys that were searched separately. Empty if no search was needed.
+        explanation: The first impossible event, if the search found no linearization.
+        anomaly: The operations that violate an invariant or an isolation level.
+        doubts: The parts of the history that were not checked. Each is also among the `open_conditions`, or among the
+            `gaps` if you allowed it.
+    """
+
+    model: Model = field(repr=False, compare=False)
+    history: ClientHistory = field(repr=False, compare=False)
+    consistency: str = LINEARIZABLE
+    parts: tuple[PartVerdict, ...] = field(default=(), repr=False, compare=False)
+    explanation: HistoryExplanation | None = field(default=None, repr=False, compare=False)
+    anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
+    doubts: tuple[Doubt, ...] = field(default=(), repr=False, compare=False)
+
+    @property
+    def impossible(self) -> ClientCall | None:
+        """The operation that returned an impossible response, or None if the verdict is not "reject"."""
+        if self.explanation:
+            return self.explanation.call
+        return self.anomaly.last_call if self.anomaly else None
+
+    @property
+    def summary(self) -> str:
+        """A short explanation of the verdict. For a violation, the text also names any input that was skipped."""
+        return "; ".join([self.violation.where, *self.gaps]) if self.violation else super().summary
+
+    def _state_lines(self, violation: Violation) -> Iterator[str]:
+        if violation.before:  # the result is already part of the operation's line
+            yield f"  Just before this operation, the value must have been {violation.before['state']}."
+
+    def _passed(self, checked: str) -> str:
+        attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()
+        if succeeded == attempted:
+            return super()._passed(checked)
+        if hardly_succeeded(succeeded, attempted):  # the first gap states both numbers
+            return "no violation"
+        return f"no violation in {counted(attempted, 'operation')}, of which {succeeded:,} succeeded"

@@ -1,0 +1,115 @@
+"""The search for a sequentially consistent order (Lamport 1979): only the order of each process counts.
+
+Unlike linearizability, sequential consistency cannot be judged key by key. A configuration records the progress of each
+process, the state of each part, and the operations of unknown outcome that have taken effect. The search is depth
+first, and tries the earliest operations first: most stores are only a little stale.
+"""
+
+from collections.abc import Hashable, Iterator, Sequence
+from typing import NamedTuple
+
+from raftproof.common.wording import counted
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.linearizability import IMPOSSIBLE, INITIAL_STATE, ModelSteps
+from raftproof.judging.history.models.anomaly import Anomaly
+from raftproof.judging.history.models.base import StepCounter
+from raftproof.judging.history.parts import HistoryPart
+
+PROCESSES_PER_STEP = 16
+"""A configuration counts once more for this many processes and parts, because it is that much larger."""
+
+
+class SequentialConfiguration(NamedTuple):
+    """A configuration: the operations that have taken effect, with a result and in each lane; each part's state."""
+
+    known: int
+    done: tuple[int, ...]
+    states: tuple[int, ...]
+
+
+class Lane(NamedTuple):
+    """The operations with a result of one process; or one of unknown outcome, which may follow `after`.
+
+    `after` is a lane, and the number of its operations that come first.
+    """
+
+    calls: list[ClientCall]
+    after: tuple[int, int] | None = None
+
+
+def lanes_of(calls: Sequence[ClientCall], steps: ModelSteps) -> list[Lane]:
+    lanes: list[Lane] = []
+    by_process: dict[Hashable, int] = {}
+    for call in calls:
+        process = call if call.is_stale else call.process  # a stale read keeps no order
+        if process not in by_process:
+            by_process[process] = len(lanes)
+            lanes.append(Lane([]))
+        own = by_process[process]
+        if call.completed is not None:
+            lanes[own].calls.append(call)
+        elif not steps.effect(call).is_read:
+            lanes.append(Lane([call], (own, len(lanes[own].calls))))
+    return lanes
+
+
+class SequentialSearch:
+    """One search of all parts."""
+
+    def __init__(self, parts: Sequence[HistoryPart], steps: ModelSteps) -> None:
+        self._part_of = {call.number: number for number, part in enumerate(parts) for call in part.calls}
+        calls = sorted((call for part in parts for call in part.calls), key=lambda call: call.number)
+        self._effects = {call.number: steps.effect(call) for call in calls}
+        self._lanes = lanes_of(calls, steps)
+        self._known = sum(call.completed is not None for call in calls)
+        self._start = SequentialConfiguration(0, (0,) * len(self._lanes), (INITIAL_STATE,) * len(parts))
+
+    def anomaly(self, count: StepCounter) -> Anomaly | None:
+        """Return None if there is an order. Otherwise, return the operations at which a longest order ends."""
+        furthest = self._start
+        size = 1 + (len(furthest.done) + len(furthest.states)) // PROCESSES_PER_STEP
+        seen = set()
+        stack = [iter([furthest])]
+        while stack and furthest.known < self._known:
+            found = next(stack[-1], None)
+            if found is None:
+                stack.pop()
+            elif found not in seen:
+                count(size)
+                seen.add(found)
+                stack.append(self._successors(found))
+                furthest = found if found.known > furthest.known else furthest
+        if furthest.known == self._known:
+            return None
+        most = counted(furthest.known, "operation")
+        reason = f"no order respects each process's own order: after at most {most}, none of these can follow"
+        blocked = tuple(call for call, _ in self._waiting(furthest) if call.completed is not None)
+        return Anomaly("no-sequential-order", reason, blocked)
+
+    def _waiting(self, now: SequentialConfiguration) -> list[tuple[ClientCall, int]]:
+        """Return the next operation of each lane, with the lane's number."""
+        return [
+            (lane.calls[done], number)
+            for number, (lane, done) in enumerate(zip(self._lanes, now.done, strict=True))
+            if done < len(lane.calls) and (lane.after is None or now.done[lane.after[0]] >= lane.after[1])
+        ]
+
+    def _successors(self, now: SequentialConfiguration) -> Iterator[SequentialConfiguration]:
+        choices = []
+        for call, lane in sorted(self._waiting(now), key=lambda each: (each[0].completed is None, each[0].invoked)):
+            part = self._part_of[call.number]
+            effect = self._effects[call.number]
+            after = effect[now.states[part]]
+            is_known = call.completed is not None
+            if after != IMPOSSIBLE and effect.is_read:
+                choices = [(lane, part, after, is_known)]  # as for linearizability, a possible read need not wait
+                break
+            if after != IMPOSSIBLE and (is_known or after != now.states[part]):
+                choices.append((lane, part, after, is_known))
+        for lane, part, after, is_known in choices:
+            done = with_item(now.done, lane, now.done[lane] + 1)
+            yield SequentialConfiguration(now.known + is_known, done, with_item(now.states, part, after))
+
+
+def with_item(items: tuple[int, ...], index: int, item: int) -> tuple[int, ...]:
+    return (*items[:index], item, *items[index + 1 :])

@@ -1,0 +1,179 @@
+"""Shrink a rejected history to a few operations that contradict each other.
+
+Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be impossible
+for that reason alone.) A set of operations is a *contradiction* if the search rejects the history with their outcomes
+only. Guesses decide which sets are tried, but only the search decides whether a set is a contradiction.
+
+A search with many outcomes is as hard as the whole history, and the step budget allows only a few such searches. So
+`grown` first builds a contradiction from the impossible operation upwards, with cheap searches. Then `reduced` takes
+out what is not needed.
+
+Some contradictions are large by nature. A write with a forgotten outcome may take effect at any later time, so the
+contradiction of a stale read includes every earlier write of its value.
+"""
+
+from collections.abc import Hashable, Iterable
+from dataclasses import replace
+from itertools import islice
+from typing import Any
+
+from raftproof.judging.history.events import UNKNOWN, ClientCall, cut, forgotten
+from raftproof.judging.history.explanation import MAX_TRIAL_STEPS, HistoryExplanation, LimitedSearcher
+from raftproof.judging.history.linearizability import SearchResult
+from raftproof.judging.history.models.base import KeyValue, Model, Register
+from raftproof.judging.history.models.unknown_start import UnknownKeyValue, UnknownRegister
+from raftproof.judging.history.values import distinct, same
+
+REQUESTS_PER_STEP = 32
+"""A configuration tries each request of unknown outcome, so it counts as a step for each group of this size."""
+
+MAX_SHORT_OUTCOMES = 16
+"""With more outcomes than this, a `RepeatingSearch` is unlikely to decide, so it is not tried."""
+
+MAX_STALE_STEPS = 10_000
+"""Limit for reducing the contradiction of a stale read. It usually needs most writes of the stale value."""
+
+Numbers = frozenset[int]
+"""A set of operations, by `ClientCall.number`."""
+
+
+def explain(impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> HistoryExplanation:
+    """Return an explanation with its `needed` operations: a contradiction, as small as the searcher's steps allow."""
+    shrinker = HistoryShrinker(impossible, model, searcher)
+    needed = shrinker.grown()
+    if shrinker.is_stale_read:
+        searcher.lower_limit(MAX_STALE_STEPS)
+    # Reads go first. A forgotten read is simply gone, while a forgotten write makes each later search harder.
+    others = [call for call in shrinker.calls_of(needed) if call.number != impossible.call.number]
+    reads = [call for call in others if model.is_read(call.operation, UNKNOWN)]
+    writes = [call for call in others if not model.is_read(call.operation, UNKNOWN)]
+    needed = shrinker.reduced(needed, reads)
+    needed = shrinker.reduced(needed, writes)
+    is_minimal = impossible.is_first and not shrinker.has_reached_limit
+    return replace(impossible, needed=tuple(shrinker.calls_of(needed)), is_minimal=is_minimal)
+
+
+def numbers_of(calls: Iterable[ClientCall]) -> Numbers:
+    return frozenset(call.number for call in calls)
+
+
+def written_value(call: ClientCall) -> Any:
+    """Return the value that an operation on a register asks to write, or UNKNOWN for a read."""
+    value: Any = call.operation.value
+    if call.operation.function == "cas":
+        return value[1]
+    return value if call.operation.function in ("write", "put") else UNKNOWN
+
+
+class HistoryShrinker:
+    """Tries sets of outcomes of the history up to its impossible event.
+
+    `has_reached_limit` is set when `reduced` keeps an operation only because of a limit.
+    """
+
+    def __init__(self, impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> None:
+        self._impossible = impossible.call
+        self._model = model
+        self._searcher = searcher
+        self._calls = list(cut(impossible.part.calls, impossible.position))
+        self._known = [call for call in self._calls if call.completed is not None]
+        self._forgotten_writes: dict[Hashable, list[ClientCall]] = {}  # grouped by request
+        for call in self._calls:
+            if not model.is_read(call.operation, UNKNOWN):
+                request = (call.operation.function, distinct(call.operation.value))
+                self._forgotten_writes.setdefault(request, []).append(forgotten(call))
+        # Whether each request can only change the state to one fixed value, unlike an addition or an append.
+        self._only_overwrites = type(model) in (Register, KeyValue, UnknownRegister, UnknownKeyValue) and all(
+            call.operation.function != "append" for call in self._calls
+        )
+        # Without repeated requests, the ordinary search has better shortcuts than a `RepeatingSearch`.
+        self._tries_repetition = any(len(writes) > 1 for writes in self._forgotten_writes.values())
+        self.is_stale_read = model.is_plainly_stale(self._impossible, self._calls)
+        self.has_reached_limit = False
+
+    def calls_of(self, numbers: Numbers) -> list[ClientCall]:
+        return [call for call in self._known if call.number in numbers]
+
+    def grown(self) -> Numbers:
+        """Return a contradiction: add outcomes to the impossible one until the search rejects them.
+
+        A linearization shows what is missing. If it uses forgotten writes, it may have moved them out of their time, so
+        their outcomes are added. If not, it has skipped something, such as the write that makes a read stale. Then the
+        nearest operations are added, twice as many each time.
+
+        At a limit, the answer is all outcomes, which are known to be a contradiction.
+        """
+        everything = numbers_of(self._known)
+        # Those that precede the impossible operation force an order. With many clients, they are not the latest ones.
+        preceding = [call for call in self._known if call.end < self._impossible.invoked]
+        # The last write is the likeliest cause of a stale read, however many other reads have followed that write.
+        writes = [call for call in preceding if not self._model.is_read(call.operation, call.result)]
+        by_completion = sorted(self._known, key=lambda call: call.end)
+        kept = numbers_of([self._impossible])
+        if self.is_stale_read:
+            seen = self._model.seen(self._impossible.operation, self._impossible.result)
+            sources = [call for call in self._known if same(written_value(call), seen)]
+            kept |= numbers_of(sources + writes[-1:])
+        window = 1
+        while kept != everything and not self._searcher.is_used_up:
+            found = self.search(kept)
+            if found.linearizable is None:
+                break
+            if not found.linearizable:
+                return kept
+            # All operations with the same request are added at once, or the next search would just use another.
+            requests = {call.operation for call in found.order if call.completed is None}
+            used = numbers_of(call for call in self._known if call.operation in requests)
+            if used <= kept:
+                kept |= numbers_of(writes[-1:] + preceding[-window:] + by_completion[-window:])
+                window *= 2
+            else:
+                kept |= used
+        return everything
+
+    def reduced(self, needed: Numbers, candidates: list[ClientCall]) -> Numbers:
+        """Return a contradiction without the candidates that it does not need.
+
+        They are tried in chunks of halving sizes, the oldest first. An operation that is needed in a larger set is
+        needed in each subset, so every single operation is tried only once.
+        """
+        chunk_size = len(candidates)
+        while chunk_size:
+            left = [call for call in candidates if call.number in needed]
+            for start in range(0, len(left), chunk_size):
+                if self._searcher.is_used_up:
+                    self.has_reached_limit = True
+                    return needed
+                kept = needed - numbers_of(left[start : start + chunk_size])
+                linearizable = self.search(kept).linearizable
+                if linearizable is False:
+                    needed = kept
+                elif linearizable is None and chunk_size == 1:
+                    self.has_reached_limit = True
+            chunk_size //= 2
+        return needed
+
+    def search(self, kept: Numbers) -> SearchResult:
+        """Search the history with only these outcomes."""
+        # No state needs to occur twice between two outcomes, so one copy of an overwriting request for each outcome is
+        # enough. The earliest copies can take effect whenever later ones can.
+        copies = len(kept) if self._only_overwrites else None
+        weaker = self.calls_of(kept)
+        for writes in self._forgotten_writes.values():
+            weaker += islice((call for call in writes if call.number not in kept), copies)
+        weaker.sort(key=lambda call: call.number)
+        may_be_stale = self.is_stale_read and self._impossible.number in kept
+        if may_be_stale and self._model.is_plainly_stale(self._impossible, weaker):
+            self._searcher.spend(len(weaker))
+            return SearchResult(False, (), self._impossible)
+        relevant = self._model.without_unseen_writes(weaker)
+        self._searcher.spend(len(weaker) - len(relevant))
+        requests = {call.operation for call in relevant if call.completed is None}
+        weight = max(1, len(requests) // REQUESTS_PER_STEP)
+        if self._tries_repetition and len(kept) <= MAX_SHORT_OUTCOMES:
+            found = self._searcher.search_with_repetition(relevant, weight)
+            is_real_order = found.linearizable and len(numbers_of(found.order)) == len(found.order)
+            if found.linearizable is False or is_real_order:
+                return found
+            self._tries_repetition = found.linearizable is not None  # otherwise the model has too many states
+        return self._searcher.search(relevant, MAX_TRIAL_STEPS, weight)

@@ -1,0 +1,69 @@
+"""Decide linearizability without a search, for a register to which no value is written twice.
+
+A write and the reads of its value are a *cluster*; a linearization keeps them together. One cluster must precede
+another if its first completion is before the other's last invocation. If no two clusters must precede each other, the
+sum of these two positions sorts them (Gibbons and Korach, "Testing Shared Memories", 1997). Checking a history
+therefore takes n log n steps.
+"""
+
+import math
+from bisect import bisect_left
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, field
+
+from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.values import distinct
+
+BEFORE_ALL = -(2**62)
+"""The position of the initial value's write. Stale reads have negative positions, too."""
+
+
+@dataclass(slots=True)
+class ValueCluster:
+    """A write, if it is not the initial value's, and its reads in the order of their invocations."""
+
+    first_completion: float
+    last_invocation: int
+    calls: list[ClientCall] = field(default_factory=list)
+
+
+class UniqueValues:
+    """The reads and writes of a register, in the order of their invocations. `first` is its initial value."""
+
+    def __init__(self, first: Hashable, writes: Sequence[ClientCall], reads: Sequence[ClientCall]) -> None:
+        self._first = distinct(first)
+        self._writes = {distinct(write.operation.value): write for write in writes}
+        self._reads = [(distinct(read.result), read) for read in reads if read.completed is not None]
+        self.are_unique = len(self._writes) == len(writes) and self._first not in self._writes
+
+    def linearization(self, until: float = math.inf) -> list[ClientCall] | None:
+        """Return an order for the history up to a position; None if there is none."""
+        clusters = {self._first: ValueCluster(BEFORE_ALL, BEFORE_ALL)}
+        for value, write in self._writes.items():
+            is_known = write.completed is not None and write.completed <= until
+            clusters[value] = ValueCluster(write.end if is_known else math.inf, write.invoked, [write])
+        for value, read in self._reads:
+            end = read.end
+            if end > until:
+                continue
+            cluster = clusters.get(value)
+            if cluster is None or (value != self._first and end < cluster.calls[0].invoked):
+                return None
+            cluster.first_completion = min(cluster.first_completion, end)
+            cluster.last_invocation = max(cluster.last_invocation, read.invoked)
+            cluster.calls.append(read)
+        # An unread write of unknown outcome need not take effect.
+        needed = [cluster for cluster in clusters.values() if cluster.first_completion < math.inf]
+        order: list[ClientCall] = []
+        last_invocation = BEFORE_ALL
+        for cluster in sorted(needed, key=lambda each: each.first_completion + each.last_invocation):
+            if cluster.first_completion < last_invocation:
+                return None
+            last_invocation = max(last_invocation, cluster.last_invocation)
+            order += cluster.calls
+        return order
+
+    def first_impossible(self) -> ClientCall:
+        """Return the first read after whose completion there is no linearization. There must be one."""
+        reads = sorted((read for _, read in self._reads), key=lambda read: read.end)
+        return reads[bisect_left(reads, True, key=lambda read: self.linearization(read.end) is None)]

@@ -1,0 +1,227 @@
+"""What the operations of a history show about its watches, and what the watches show about its operations.
+
+A revision is *acknowledged* if the response of a write says which keys it changed. The other revisions come from writes
+that timed out and from leases that ended. An event at such a revision becomes a *witness*: a serializable read that
+tells the search which write made the revision. Witnesses are internal, so reports neither count nor show them.
+"""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from raftproof.common.wording import counted
+from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.models.etcd.facts import does_write
+from raftproof.judging.history.models.etcd.messages import FIRST_REVISION, LeasedPut
+from raftproof.judging.history.models.etcd.store import EtcdExecution
+from raftproof.judging.history.models.etcd.timelines import Timelines
+from raftproof.judging.history.values import ResultAtRevision, to_hashable
+from raftproof.judging.history.watch_streams import PreviousValue, RecordedWatch, WatchDelivery, WatchEvent
+from raftproof.judging.history.watches.guarantees import ChangeLog, StoreChange, WatchViolation, last_delivery
+from raftproof.judging.judgement import Doubt
+
+EXPIRY = "lease expiry"
+"""The process of a revocation that no client requested."""
+
+
+class WatchEvidence:
+    """The relations between the operations and the watches of a history.
+
+    Attributes:
+        recorded: The revisions whose writes must be in the history. An aborted test does not record its last writes.
+        expiries: A revocation of unknown outcome for each lease whose expiry a watch may have seen.
+        witnesses: The delivery that each witness stands for.
+    """
+
+    def __init__(self, history: ClientHistory, model: Etcd) -> None:
+        self._history = history
+        self._model = model
+        self._answered = [
+            (call, call.result.revision)
+            for call in history.calls
+            if isinstance(call.result, ResultAtRevision) and not call.is_stale
+        ]
+        self._acknowledged: dict[int, ClientCall] = {}
+        self._last_writes: dict[str, int] = {}
+        for call, revision in self._answered:
+            for write in self._writes_of(call):
+                self._acknowledged[revision] = call
+                self._last_writes[write.key] = max(revision, self._last_writes.get(write.key, 0))
+        last = max((revision for _, revision in self._answered), default=0)
+        self.recorded = range(model.initial().revision + 1, last + 1)
+        self._unacknowledged = self._find_unacknowledged()
+        self.expiries = list(self._find_expiries())
+        self.witnesses = self._create_witnesses()
+
+    def _writes_of(self, call: ClientCall) -> list[Any]:
+        if call.operation.function not in ("put", "delete", "txn"):
+            return []
+        request = self._model.messages.request(call.operation)
+        response: Any = self._model.messages.response(call.operation, call.result)
+        branch = request.success if response.succeeded else request.failure
+        return [inner for inner, result in zip(branch, response.results, strict=True) if does_write(inner, result)]
+
+    def _find_unacknowledged(self) -> dict[WatchEvent, WatchDelivery]:
+        """Return the earliest delivery of each event whose revision is not acknowledged."""
+        first: dict[WatchEvent, WatchDelivery] = {}
+        for watch in self._history.watches:
+            for batch in watch.batches:
+                for event in batch.events:
+                    if event.revision not in self._acknowledged and (
+                        event not in first or batch.position < first[event].batch.position
+                    ):
+                        first[event] = WatchDelivery(watch, batch, event)
+        return first
+
+    def _find_expiries(self) -> Iterator[ClientCall]:
+        deletions = defaultdict(list)
+        for event, delivery in self._unacknowledged.items():
+            if event.value is None and event.revision in self.recorded:
+                deletions[event.key].append(delivery)
+        # A lease that a client revoked successfully had not expired.
+        leases = {call.operation.value for call, _ in self._answered if call.operation.function == "revoke"}
+        number = len(self._history.calls)
+        for call in self._history.calls if deletions else ():
+            request = self._model.messages.request(call.operation)
+            for put in (*request.success, *request.failure):
+                if not isinstance(put, LeasedPut) or put.lease in leases:
+                    continue
+                if any(deletion.batch.position > call.invoked for deletion in deletions[put.key]):
+                    leases.add(put.lease)
+                    revoke = Operation("revoke", None, put.lease)
+                    yield ClientCall(number, EXPIRY, revoke, UNKNOWN, call.invoked, None, call.line)
+                    number += 1
+
+    def _create_witnesses(self) -> dict[ClientCall, WatchDelivery]:
+        facts: dict[tuple[str, str | None, int], WatchDelivery] = {}
+        for event, delivery in sorted(self._unacknowledged.items(), key=lambda item: item[1].batch.position):
+            if event.revision in self.recorded:
+                facts.setdefault((event.key, event.value, event.revision), delivery)
+        reads = []
+        first_number = len(self._history.calls) + len(self.expiries)
+        for number, ((key, value, revision), (watch, batch, _)) in enumerate(facts.items(), first_number):
+            record = value and to_hashable({"value": json.loads(value), "mod_revision": revision})
+            get, result, at = Operation("get", key), ResultAtRevision(record, revision), batch.position
+            reads.append(ClientCall(number, watch.client, get, result, at, at, watch.line, is_stale=True))
+        for read, position in zip(reads, self._model.earliest_positions(reads, self._history.calls), strict=False):
+            read.invoked = position
+        return dict(zip(reads, facts.values(), strict=True))
+
+    def calls_until(self, revision: int) -> list[ClientCall]:
+        """Return the operations to search, with the witnesses up to a revision."""
+        witnesses = [call for call, delivery in self.witnesses.items() if delivery.revision <= revision]
+        return sorted([*self._history.calls, *self.expiries, *witnesses], key=lambda call: call.invoked)
+
+    def replay(self, order: Iterable[ClientCall]) -> ChangeLog:
+        """Return the changes of one linearization."""
+        store = self._model.initial()
+        changes: list[StoreChange] = []
+        for call in order:
+            if call.operation.function in ("put", "delete", "txn", "revoke") and store.revision + 1 in self.recorded:
+                execution = self._model.execute(store, call.operation)
+                changes += changes_of(execution, call)
+                store = execution.after(counts_revisions=True)
+        unrecorded = (
+            change for change in self._watched_changes().values() if change.event.revision not in self.recorded
+        )
+        return ChangeLog([*changes, *unrecorded])
+
+    def certain_changes(self) -> ChangeLog:
+        """Return the changes that acknowledgements, reads and watches show, and that every linearization must make."""
+        timelines = self._model.timelines(self.calls_until(0))
+        changes = self._watched_changes()
+        for revision in timelines.written_at.keys() - self._acknowledged.keys():
+            for key in sorted(timelines.written_at[revision]):
+                span = next(timelines.spans_from(key, revision))
+                if span.record and span.record.document:
+                    event = known_event(timelines, revision, key, span.record.document)
+                    changes[revision, key] = StoreChange(event, span.calls[-1], is_ordered=False)
+        for revision, call in self._acknowledged.items():
+            for write in self._writes_of(call):
+                event = known_event(timelines, revision, write.key, getattr(write, "document", None))
+                changes[revision, write.key] = StoreChange(event, call)
+        return ChangeLog(changes.values())
+
+    def _watched_changes(self) -> dict[tuple[int, str], StoreChange]:
+        return {
+            (event.revision, event.key): StoreChange(event, delivery, is_ordered=False)
+            for event, delivery in reversed(self._unacknowledged.items())
+            if event.revision > FIRST_REVISION
+        }
+
+    def check_real_time(self) -> WatchViolation | None:
+        """Find an operation that began after a watch had received a revision, but ran at an earlier revision."""
+        lowest = [float("inf")] * (self._history.events + 1)  # by position: the lowest revision that later calls found
+        found_by = {}
+        for call, revision in self._answered:
+            lowest[call.invoked] = revision - (self._acknowledged.get(revision) is call)
+            found_by[lowest[call.invoked]] = call
+        for position in reversed(range(self._history.events)):
+            lowest[position] = min(lowest[position], lowest[position + 1])
+        for watch in self._history.watches:
+            for batch in watch.batches:
+                if batch.revision > (found := lowest[batch.position]):
+                    reason = f"an operation that began after this response found the store at revision {found}"
+                    delivery = last_delivery(watch, batch)
+                    return WatchViolation("real-time", reason, batch.revision, delivery, (found_by[found],))
+        return None
+
+    def _ends_early(self, watch: RecordedWatch) -> bool:
+        """Return whether an acknowledged write follows the last response: the watch was closed, or lost its events."""
+        end = max(watch.start, watch.revisions.stop)
+        if not watch.is_prefix:
+            return 0 < end <= self._last_writes.get(watch.key, 0)
+        return any(0 < end <= revision and watch.covers(key) for key, revision in reversed(self._last_writes.items()))
+
+    def gaps(self, order: Iterable[ClientCall]) -> Iterator[str]:
+        """Yield what the report does not record, for the first line of an accept."""
+        watches = self._history.watches
+        if not any(watch.events for watch in watches):
+            yield "no watch received an event"
+        elif early := sum(map(self._ends_early, watches)):
+            yield f"{counted(early, 'watch', 'watches')} ended before the last write of a watched key"
+        if unanchored := sum(not watch.start for watch in watches if watch.batches):
+            yield f"the start of {counted(unanchored, 'watch', 'watches')} from revision 0 could not be checked"
+        if expired := sum(call.process == EXPIRY for call in order):
+            yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
+
+    def doubts(self) -> Iterator[Doubt]:
+        """Yield the responses that are correct only if the store did something that the report does not record."""
+        watches = self._history.watches
+        lacks_writes = "if the test ended without recording its last writes"
+        if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
+            subject = counted(unrecorded, "watch event")
+            text = f"{subject} beyond the recorded revisions could not be matched with writes"
+            yield Doubt("unchecked-watches", text, lacks_writes)
+        bookmarks = (batch.revision for watch in watches for batch in watch.batches if not batch.events)
+        if ahead := sum(revision >= self.recorded.stop for revision in bookmarks):
+            text = f"{counted(ahead, 'progress notification')} beyond the recorded revisions could not be checked"
+            yield Doubt("unchecked-watches", text, lacks_writes)
+        # etcd omits a previous value that is compacted, and it may compact without the request of a recorded client.
+        compactions = (call for call in self._history.calls if call.operation.function == "compact")
+        requested: Any = (call.operation.value for call in compactions if call.result != "future")
+        compacted = max(requested, default=0)
+        events = (event for watch in watches if watch.wants_previous for event in watch.events if not event.previous)
+        if lacking := sum(event.revision > compacted for event in events if event.existed):
+            text = f"no recorded compaction explains {counted(lacking, 'missing previous value')}"
+            yield Doubt("unchecked-watches", text, "if the test compacts in other ways")
+
+
+def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[StoreChange]:
+    store = execution.store
+    for key, new in execution.writes.items():
+        old = store.get(key)
+        previous = PreviousValue(old.document, old.mod_revision, old.version or None) if old else None
+        yield StoreChange(WatchEvent(store.revision + 1, key, new.document if new else None, bool(old), previous), call)
+
+
+def known_event(timelines: Timelines, revision: int, key: str, value: str | None) -> WatchEvent:
+    """Return the event of a change, with as much of the previous record as the responses determine."""
+    span = next(timelines.spans_from(key, revision - 1), None)
+    if span is None or span.first >= revision:
+        return WatchEvent(revision, key, value)
+    old = span.record
+    previous = PreviousValue(old.document, old.mod_revision, old.version) if old else None
+    return WatchEvent(revision, key, value, bool(old), previous)

@@ -1,0 +1,352 @@
+"""The answers of `raftproof judge`: accept, deviates, reject or inconclusive, with their reasons and assumptions.
+
+A judgement keeps two kinds of caveats apart. A *gap* says how little a fully checked input shows, and is only named in
+the first line of the report. An *open condition* says that a part of the input was not checked, or that the acceptance
+rests on a guess about this input, so it makes the verdict inconclusive.
+"""
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, fields
+from typing import Any, NamedTuple
+
+from raftproof.common.verdict import BaseResult, Conclusion, Verdict
+from raftproof.common.wording import counted, join_lines, requirement_text
+
+UNSAFE_MEANS = (
+    "An unsafe deviation breaks a rule that the safety proof needs, so a longer run may violate a property. "
+    "To accept an unsafe deviation, pass its exact name to --allow."
+)
+
+
+@dataclass(frozen=True)
+class Violation:
+    """The first event that could not have occurred in a correct system.
+
+    Attributes:
+        where: The number of the event, and its line.
+        event: A description of the event.
+        rule: The property or the action of the specification that the event violates.
+        reason: The guard that is false.
+        before: The known state before the event.
+        after: The state or result that the event reports.
+    """
+
+    where: str
+    event: str
+    rule: str
+    reason: str
+    before: Mapping[str, Any] = field(default_factory=dict)
+    after: Mapping[str, Any] = field(default_factory=dict)
+
+
+def unmet_requirement(violation: Violation) -> str | None:
+    """Return what the violated action requires, or None if the reason is not simply a false guard."""
+    quoted = re.fullmatch(r'the guard "(.*)" is false', violation.reason)
+    return requirement_text(violation.rule, quoted[1]) if quoted else None
+
+
+def deviation_text(violation: Violation, subject: str) -> str:
+    """Return a sentence that says how `subject`, such as "server 2", deviates from the specification."""
+    if requirement := unmet_requirement(violation):
+        return f"{subject} deviates from the specification: {requirement}."
+    return f"{subject} deviates from the specification ({violation.rule}): {violation.reason}."
+
+
+def violation_text(violation: Violation) -> str:
+    """Return a sentence that says which rule an event violates, and why."""
+    if requirement := unmet_requirement(violation):
+        return f"This violates the specification: {requirement}."
+    # Advice gets no parenthesis or full stop, because it may end with an option to copy, such as "--initial 0".
+    reason, _, advice = violation.reason.partition("; ")
+    if ": " in reason:
+        return f"This violates {violation.rule} ({reason})" + (f"; {advice}" if advice else ".")
+    return f"This violates {violation.rule}: {violation.reason}"
+
+
+@dataclass(frozen=True)
+class Deviation:
+    """Events in which one guard of the specification is false, although no property of Raft is violated.
+
+    A server that is driven through an adapter can also deviate by neglecting a duty.
+
+    Attributes:
+        first: The first of these events.
+        guard: The name of the false guard or the neglected duty, as `--allow` takes it.
+        is_unsafe: Whether the proof of Raft's safety needs this guard.
+        count: The number of these events.
+        is_allowed: Whether the caller accepts them.
+        is_neglect: Whether `guard` is the name of a duty.
+    """
+
+    first: Violation
+    guard: str
+    is_unsafe: bool
+    count: int = 1
+    is_allowed: bool = False
+    is_neglect: bool = False
+
+    def __str__(self) -> str:
+        return "\n".join(self.lines())
+
+    def lines(self) -> Iterator[str]:
+        """Yield how often the deviation occurred, its first event, and the reason."""
+        first = self.first
+        kind = "neglected duty" if self.is_neglect else "unsafe" if self.is_unsafe else "harmless"
+        allowed = ", allowed" if self.is_allowed else ""
+        times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
+        yield f"{self.guard} ({kind}{allowed}) occurred {times} {first.where}:"
+        yield f"  {first.event}"
+        if self.is_neglect:
+            yield f"  {first.reason[:1].upper()}{first.reason[1:]}."
+        else:
+            yield f"  {deviation_text(first, 'The server' if unmet_requirement(first) else 'This')}"
+
+
+@dataclass(frozen=True)
+class Details:
+    """Additional results of a judgement. Each judge has a subclass, whose fields are the keys of `details` in JSON.
+
+    Programs read the fields. Only the methods produce sentences, so rewording a sentence changes no behaviour.
+    """
+
+    def evidence(self) -> Iterator[str]:
+        """Yield the report lines that explain a violation."""
+        yield from ()
+
+    def overview(self) -> Iterator[str]:
+        """Yield a line or two about the size of the input, which replace `lines` in a short report."""
+        yield from ()
+
+    def lines(self) -> Iterator[str]:
+        """Yield the statistics at the end of a full report."""
+        yield from ()
+
+
+def titled(title: str, items: Iterable[str]) -> Iterator[str]:
+    """Yield the lines of a list in a report."""
+    yield f"{title}:"
+    yield from (f"  {item}" for item in items)
+
+
+def with_gaps(summary: str, gaps: Sequence[str]) -> str:
+    """Return the summary of a check that found no fault, followed by what the check does not cover."""
+    return f"{summary}, but {'; '.join(gaps)}" if gaps else summary
+
+
+class Doubt(NamedTuple):
+    """A part of the input that was skipped, or a guess that was made about the input.
+
+    A doubt is an open condition, which makes the verdict inconclusive. If the user allows the doubt, it is only a gap.
+
+    Attributes:
+        name: The name that `--allow` takes.
+        text: A clause such as "the field :revision was ignored".
+        advice: The case in which the user can accept the doubt, as a clause that starts with "if".
+    """
+
+    name: str
+    text: str
+    advice: str
+
+
+def open_doubts(doubts: Iterable[Doubt], allow: Collection[str]) -> tuple[str, ...]:
+    """Return an open condition, with advice, for each doubt that the user has not allowed."""
+    return tuple(
+        f"{doubt.text}; {doubt.advice}, add --allow {doubt.name}" for doubt in doubts if doubt.name not in allow
+    )
+
+
+def allowed_doubts(doubts: Iterable[Doubt], allow: Collection[str]) -> tuple[str, ...]:
+    """Return a gap for each doubt that the user has allowed."""
+    return tuple(doubt.text for doubt in doubts if doubt.name in allow)
+
+
+@dataclass(frozen=True)
+class Judgement(BaseResult):
+    """The result of checking an implementation: its servers' trace, its clients' history, or its running code.
+
+    Read `verdict` for the outcome in one word, or call `str()` on the judgement for the full report.
+
+    Attributes:
+        subject: What was checked, such as a file name.
+        checked: The number of events checked. If there is a violation, only the events before it count.
+        unit: What `checked` counts: "events", "operations" or "steps".
+        against: The specification or model that the subject was checked against.
+        assumptions: What the verdict assumes, beyond the recorded events.
+        violation: The first event that violates a property, if there is one.
+        open_conditions: The reasons why the check is incomplete, such as a limit or a part of the input that was
+            skipped. Unless there is a violation, any open condition makes the verdict inconclusive.
+        details: Additional results, whose type depends on what was checked.
+        seconds: How long the check took.
+        deviations: The ways in which the implementation departed from the specification without violating a property.
+        gaps: What an "accept" verdict does not cover. For example, if no compare-and-set ever succeeded, that case was
+            never tested. These caveats appear in the report's first line, and do not change the verdict. For a
+            rejected history, the gaps name the input that was skipped.
+        has_unconfirmed_violation: Whether one of the open conditions is a violation that the judge saw but could not
+            confirm, for example because the failing run was not reproducible.
+    """
+
+    subject: str
+    checked: int
+    unit: str
+    against: str
+    assumptions: tuple[str, ...] = ()
+    violation: Violation | None = None
+    open_conditions: tuple[str, ...] = ()
+    details: Details = Details()
+    seconds: float = 0.0
+    deviations: tuple[Deviation, ...] = ()
+    gaps: tuple[str, ...] = ()
+    has_unconfirmed_violation: bool = False
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """The claim and the evidence for it, from which `verdict` follows.
+
+        The verdict is the first of these that applies:
+
+        - "reject": a property was violated.
+        - "inconclusive": a condition is open.
+        - "deviates": there is a deviation from the specification that you did not allow.
+        - "accept": none of the above.
+        """
+        return Conclusion(self._claim, self._outcome, self.open_conditions)
+
+    @property
+    def _claim(self) -> str:
+        return f"the {self.unit} of {self.subject} pass the check against {self.against}"
+
+    @property
+    def _outcome(self) -> Verdict:
+        if self.violation:
+            return "reject"
+        return "accept" if all(deviation.is_allowed for deviation in self.deviations) else "deviates"
+
+    @property
+    def inconclusive_reason(self) -> str:
+        """The first and most important open condition, or "" if there is none."""
+        return next(iter(self.open_conditions), "")
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether the verdict is "accept". An inconclusive result is not accepted."""
+        return self.verdict == "accept"
+
+    @property
+    def unsafe(self) -> tuple[Deviation, ...]:
+        """The unsafe deviations from the specification.
+
+        A deviation is unsafe if Raft's safety proof relies on the broken rule. Unsafe deviations are listed here even
+        if you tolerate them with the `allow` option.
+        """
+        return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
+
+    @property
+    def summary(self) -> str:
+        """A short explanation of the verdict. If there is a violation, the text says at which event it occurred."""
+        if self.violation:
+            return self.violation.where
+        names = [f"{one.guard}, which is allowed" if one.is_allowed else one.guard for one in self.unsafe]
+        there_are = "there is an unsafe deviation" if len(names) == 1 else "there are unsafe deviations"
+        warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
+        if self.open_conditions:
+            return "; ".join([self.inconclusive_reason, *warnings])
+        return with_gaps(self._passed(self._checked_text), [*warnings, *self.gaps])
+
+    @property
+    def headline(self) -> str:
+        """The first line of the report: the verdict, the subject, the summary and the duration."""
+        return f"{self.verdict.upper()}: {self.subject}: {self.summary} ({self.seconds:.1f} s)"
+
+    @property
+    def _checked_text(self) -> str:
+        return counted(self.checked, self.unit.removesuffix("s"))
+
+    def __str__(self) -> str:
+        return join_lines(self._lines())
+
+    def _passed(self, checked: str) -> str:
+        """Describe a check that found no violation. The description does not list the gaps."""
+        if self.deviations:
+            return f"no property is violated in {checked}"
+        if self.gaps:
+            return f"no violation in {checked}"
+        return f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
+
+    def _lines(self) -> Iterator[str]:
+        yield self.headline
+        yield from self.body_lines()
+
+    def further_condition_lines(self) -> Iterator[str]:
+        """Yield the open conditions that the headline of an inconclusive verdict has no room for."""
+        if len(self.open_conditions) > 1 and not self.violation:
+            yield from titled("Also open", (f"- {condition}" for condition in self.open_conditions[1:]))
+
+    def body_lines(self, is_brief: bool = False) -> Iterator[str]:
+        """Yield the lines of the report that follow the headline. If `is_brief` is true, omit some statistics.
+
+        Each paragraph starts with an empty line.
+        """
+        for paragraph in (
+            self.further_condition_lines(),
+            self._stop_lines(),
+            self.details.evidence(),
+            self._deviation_lines(is_brief),
+            self._scope_lines(is_brief),
+        ):
+            if lines := list(paragraph):
+                yield from ("", *lines)
+
+    def _stop_lines(self) -> Iterator[str]:
+        """Yield the violation that ended the check, or how far an inconclusive check got."""
+        checked = self._checked_text
+        is_one = self.checked == 1
+        if self.violation:
+            yield self.violation.event
+            yield f"  {violation_text(self.violation)}"
+            yield from self._state_lines(self.violation)
+            if self.checked:
+                yield f"  No violation was found in the preceding {checked}."
+        elif self.open_conditions and self.checked:
+            yield f"No violation was found in the {checked} that {'was' if is_one else 'were'} checked."
+
+    def _state_lines(self, violation: Violation) -> Iterator[str]:
+        for title, values in (("State before this event", violation.before), ("Reported state", violation.after)):
+            if values:
+                yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
+
+    def _deviation_lines(self, is_brief: bool) -> Iterator[str]:
+        if self.deviations and is_brief and self.is_accepted:
+            yield f"Allowed deviations: {', '.join(deviation.guard for deviation in self.deviations)}"
+        elif self.deviations:
+            lines = [line for deviation in self.deviations for line in deviation.lines()]
+            yield from titled("Deviations from the specification", lines)
+        if self.unsafe and not self.violation:
+            yield UNSAFE_MEANS
+
+    def _scope_lines(self, is_brief: bool) -> Iterator[str]:
+        """Yield what was checked, against what, and under which assumptions."""
+        yield from self.details.overview() if is_brief else self.details.lines()
+        yield f"Checked against {self.against}."
+        if self.assumptions:
+            yield from titled("Assuming", (f"- {assumption}" for assumption in self.assumptions))
+
+
+class JudgeInterrupt(KeyboardInterrupt):
+    """Ctrl-C during a check. It carries the `judgement` so far, and still stops any caller that does not catch it."""
+
+    def __init__(self, judgement: Judgement) -> None:
+        super().__init__()
+        self.judgement = judgement
+
+
+def document_of(judgement: Judgement) -> dict[str, Any]:
+    """Return the fields of a judgement for a JSON document."""
+    names = [field.name for field in fields(Judgement) if field.name != "open_conditions"]
+    return {
+        **judgement.conclusion.to_dict(),
+        **{name: getattr(judgement, name) for name in names},
+        "inconclusive_reason": judgement.inconclusive_reason or None,
+        "seconds": round(judgement.seconds, 3),
+    }

@@ -1,0 +1,318 @@
+"""Build a findings report from the result of the adapter judge."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path
+
+from raftproof.common.report.junit import JunitCase
+from raftproof.common.wording import counted, listed, listed_briefly, server_phrase
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.findings.baseline import is_accepted, severity_of
+from raftproof.judging.adapter.findings.mistakes import UNGUARDED
+from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.protocol import StackFrame
+from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch
+from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
+from raftproof.judging.judgement import deviation_text
+from raftproof.judging.report.content import (
+    CoverageSection,
+    FindingsReport,
+    ReportRow,
+    ShownReproduction,
+    describe_cluster_sizes,
+    left_out_sections,
+    not_covered_summary,
+    shown_findings,
+    statistics_remark,
+)
+from raftproof.judging.report.duties import duty_details, duty_sections, duty_summary, times_neglected
+from raftproof.judging.report.known import difference_from_entries, entry_details, entry_tests, known_sections
+from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.judging.report.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
+from raftproof.judging.trace.details import beyond_queue_model_text, queue_model_rows
+from raftspec import properties
+
+MAX_SHOWN_KINDS = 4
+
+OWN_TIMERS = "the library's own timers ran, at the same speed on all servers"
+FIRED_TIMERS = (
+    "this rests on the inputs heartbeat and timeout: each server got one heartbeat per round, and a timeout when it "
+    "heard no leader. If the library owns its timers, let ticks alone drive them."
+)
+
+
+def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
+    details = {
+        "command": judgement.command,
+        "known_findings": list(map(entry_details, judgement.entries)),
+        "questions": judgement.questions,
+        "sampled": [part._asdict() for part in judgement.sampled],
+        "played_by_the_adapter": judgement.played._asdict(),
+        "inputs_sent": judgement.sent_inputs,
+        "inputs_never_sent": [unseen._asdict() for unseen in judgement.unseen_inputs],
+        "code_coverage": judgement.code_coverage and asdict(judgement.code_coverage),
+        "steps_within_queue_model": judgement.queue_steps[True],
+        "steps_beyond_queue_model": judgement.queue_steps[False],
+        "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
+        "duties": duty_details(judgement),
+        "met_duties": judgement.met_duties,
+    }
+    return FindingsReport(
+        judgement,
+        command=["raftproof", "judge", "adapter", judgement.command],
+        findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement)),
+        sections=list(coverage_sections(judgement)),
+        overview=list(overview_sentences(judgement)),
+        self_check=(self_check_summary(judgement), list(adapter_facts(judgement))) if judgement.questions else None,
+        notes=list(known_sections(judgement)),
+        obsolete_files=judgement.obsolete_files,
+        checks=[*entry_tests(judgement), *checks_of(judgement)],
+        details=details,
+    )
+
+
+def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> ShownReproduction:
+    saved = found.saved
+    return ShownReproduction(
+        found,
+        title=found.title,
+        reason=reason_of(found),
+        summary=variant_text(found),
+        size=counted(len(saved.steps), "step"),
+        rows=list(reproduction_facts(found, judgement)),
+        narration=narrate_schedule(saved),
+        traceback=list(traceback_lines(found.traceback)),
+        saved=saved,
+        details={
+            "found_by": found.found_by,
+            "servers": saved.servers,
+            "down": saved.down,
+            "events": saved.events,
+            "obstacle": found.obstacle or None,
+            "turning_point": found.turning_point,
+            "traceback": found.traceback,
+        },
+    )
+
+
+def traceback_lines(frames: Sequence[StackFrame]) -> Iterator[str]:
+    for frame in frames:
+        file = Path(frame.file)
+        path = file.relative_to(Path.cwd()) if file.is_relative_to(Path.cwd()) else file
+        function = frame.function and f" in {frame.function}"
+        yield f"{path}:{frame.line}{function} ({'adapter' if frame.in_adapter else 'library'})"
+        if frame.code:
+            yield f"  {frame.code}"
+
+
+def origin_text(frames: Sequence[StackFrame]) -> str:
+    if not frames[-1].in_adapter:
+        return "in the library"
+    if all(frame.in_adapter for frame in frames):
+        return "in the adapter. Unless it is a check of the library's behaviour, this is a mistake in the adapter"
+    return "in the adapter, but the library has called it. Check the arguments of that call"
+
+
+def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
+    for each in judgement.questions:
+        outcome = {"yes": "", "no": "error"}.get(each.answer, "skipped")
+        yield JunitCase("adapter", each.question, outcome, each.reason, each.advice)
+    for kind, reason, detail in judgement.unseen_inputs:
+        yield JunitCase("never_sent", kind, "skipped", f"{reason}: {detail}" if detail else reason)
+    yield from (JunitCase("duty", name, "skipped", "it never fell due") for name in judgement.idle_duties)
+    if not judgement.findings:  # any part may have met a finding
+        yield from (JunitCase("sampled", part.name) for part in judgement.sampled)
+
+
+def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    if found.symptom.kind == "deviation":
+        yield from deviation_facts(found, judgement)
+    else:
+        yield from cause_facts(found)
+    if found.needs and (found.symptom.kind != "deviation" or judgement.entries):
+        yield ReportRow("involves", listed(found.needs))
+    if difference := difference_from_entries(found, judgement):
+        yield ReportRow("new", difference)
+    if found.symptom.kind == "standstill":
+        yield ReportRow("time", OWN_TIMERS if found.has_ticks else FIRED_TIMERS)
+    setup = found.saved.schedule.setup
+    limit = ", one entry per message" if setup.options.batch == 1 else ""
+    yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
+    shrunk = "; not shrunk" if found.original_length is None and found.found_by != REPLAY else ""
+    if (found.original_length or 0) > found.length:
+        shrunk = f"; shrunk from {found.original_length:,} requests"
+    if shrunk and not found.is_minimal:
+        shrunk += "; a larger --effort shrinks more"
+    yield ReportRow("found by", found.found_by + shrunk)
+    if not found.is_repeated:
+        yield ReportRow("warning", "a replay did not reproduce this; is the adapter deterministic?")
+
+
+def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
+    is_safety = found.symptom.kind == "safety"
+    if found.traceback:
+        yield ReportRow("raised", origin_text(found.traceback))
+    if found.obstacle:
+        yield ReportRow("obstacle", found.obstacle)
+    if step := found.turning_point:
+        yield ReportRow("trigger", f"step {step}. If the faults end before it, the cluster does not stall.")
+    for step, deviation in found.causes:
+        subject = f"In step {step}, server {found.server_of(step)}" if step else "A server"
+        if deviation.is_neglect:
+            duty = DUTIES[deviation.guard]
+            is_promised = duty.name in found.promises
+            remark = "" if is_promised else ", which is not promised"
+            text = f"{subject} neglects the duty {duty.name}{remark}. {duty.demand}"
+            yield ReportRow("cause" if is_promised else "suspect", text)
+        elif deviation.first.rule == UNGUARDED:
+            yield ReportRow("cause", f"{deviation.guard}. {subject} {deviation.first.reason}.")
+        else:
+            text = deviation_text(deviation.first, subject)
+            yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}. {text}")
+    if is_safety and not found.causes:
+        reason = "the violation does not depend on any deviation that was noticed"
+        if found.symptom.rule == properties.LINEARIZABLE_READS.name:
+            reason = "no guard covers leases or the wait for a read index, so begin with the last step"
+        yield ReportRow("cause", f"unknown: {reason}")
+
+
+def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    guard = found.symptom.rule
+    counts = {
+        kind: count
+        for kind, count in judgement.deviation_counts.items()
+        if kind.guard == guard and not is_accepted(kind, judgement.accepted)
+    }
+    places = [kind.place for kind in sorted(counts, key=lambda kind: -counts[kind])]
+    if len(places) > MAX_SHOWN_KINDS:
+        places[MAX_SHOWN_KINDS - 1 :] = [f"{len(places) - MAX_SHOWN_KINDS + 1} other kinds of steps"]
+    if guard in DUTIES:
+        yield ReportRow("duty", f"{DUTIES[guard].demand[:-1]} ({DUTIES[guard].source}).")
+        yield ReportRow("neglected", f"{times_neglected(guard, judgement.duty_counts)}: {listed(places)}")
+    else:
+        yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
+    if Finding(found).is_unsafe:
+        effects = [
+            f"finding {number}"
+            for number, finding in enumerate(judgement.findings, 1)
+            if any(guard in other.guards and other.symptom.kind in VIOLATIONS for other in finding.reproductions)
+        ]
+        harm = f"the deviation precedes {listed(effects)}" if effects else "no finding names it as a cause"
+        yield ReportRow("unsafe", f"the safety proof relies on this guard; {harm}")
+    yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
+
+
+def reason_of(found: Reproduction) -> str:
+    violation = found.violation
+    if found.symptom.kind == "standstill":
+        down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
+        return f"{violation.rule} is violated: with {down} down, {violation.reason}"
+    return f"{violation.rule}: {violation.reason}" if is_guard(found) else violation.reason
+
+
+def is_guard(found: Reproduction) -> bool:
+    """Return whether a reproduction shows only a false guard, and neither a violation nor a neglected duty."""
+    return found.symptom.kind == "deviation" and found.symptom.rule not in DUTIES
+
+
+def variant_text(found: Reproduction) -> str:
+    needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
+    return f"{found.title}{needs} ({counted(len(found.saved.steps), 'step')})"
+
+
+def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    """Yield the questions of the self-check that the adapter has not passed, with their advice."""
+    has_violations = any(finding.kind in VIOLATIONS for finding in judgement.findings)
+    condition = "A finding may explain this" if has_violations else "The library may be at fault"
+    first_failure = next((each for each in judgement.questions if each.answer == "no"), None)
+    skipped: dict[str, list[str]] = {}
+    for each in judgement.questions:
+        if each.answer == "no":
+            yield ReportRow("failed", f"{each.question} {each.reason}\n{condition}. If not, {each.advice}.")
+            if each.schedule and each is first_failure:  # later failures often have the same cause
+                yield ReportRow("schedule", "\n".join(["of the last run for this question:", *each.schedule]))
+        elif each.answer == "known":
+            skipped.setdefault("a known finding has ended its run", []).append(each.question)
+        elif each.answer == "not_asked":
+            skipped.setdefault(each.reason, []).append(each.question)
+    for reason, (first, *others) in skipped.items():
+        more = f"; likewise {counted(len(others), 'other question')}" if others else ""
+        yield ReportRow("skipped", f"{first} {reason}{more}")
+
+
+def self_check_summary(judgement: AdapterJudgement) -> str:
+    answers = [each.answer for each in judgement.questions]
+    applicable = len(answers) - answers.count("not_applicable")
+    return f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}."
+
+
+def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
+    """Summarize each of the `coverage_sections` in a sentence, so that an accepted run fits on one screen."""
+    if parts := judgement.sampled:
+        runs = counted(sum(part.runs for part in parts), "run")
+        recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
+        sizes = describe_cluster_sizes(judgement)
+        requests = counted(sum(part.requests for part in parts), "request")
+        yield f"Sampled: {runs} with {sizes}, plus {recoveries}. In total, the adapter received {requests}."
+    if judgement.played.tapes:
+        yield f"Played: {kit_search_text(judgement.played)}"
+    if judgement.restored_features:
+        states = counted(judgement.restored_features, "abstract state")
+        yield f"The random runs continued from a saved corpus of {states}."
+    if steps := judgement.queue_steps[False]:
+        yield f"Pending writes: {beyond_queue_model_text(steps)}."
+    yield from duty_summary(judgement)
+    allowed = {entry.guard for entry in judgement.accepted}
+    if accepted := [each.guard for each in judgement.deviations if each.is_allowed and each.guard in allowed]:
+        yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
+    if judgement.code_coverage is not None:
+        yield unseen_code_summary(judgement.code_coverage)
+    kinds = counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")
+    inputs = [f"{kinds} that this run did not exercise (--verbose lists them)"]
+    yield from not_covered_summary(judgement, *(inputs if judgement.unseen_inputs else ()))
+
+
+def kit_search_text(played: KitSearch) -> str:
+    text = f"the adapter ran {counted(played.tapes, 'more tape')} by itself, with {counted(played.steps, 'step')} that"
+    text += " only its kit's monitors checked."
+    if played.suspicions:
+        judged = played.confirmed + played.dismissed
+        text += (
+            f" They suspected {played.suspicions:,}; the oracle judged {judged:,} and confirmed {played.confirmed:,}."
+        )
+    return text
+
+
+def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
+    if judgement.sampled:
+        facts = [
+            ReportRow(
+                name, f"{counted(runs, 'run')}, {counted(recoveries, 'recovery', 'recoveries')}, {requests:,} requests"
+            )
+            for name, runs, recoveries, requests in judgement.sampled
+        ]
+        if judgement.played.tapes:
+            facts.append(ReportRow("played", kit_search_text(judgement.played)))
+        yield CoverageSection("Sampled", facts, statistics_remark(judgement))
+    if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
+        yield CoverageSection("Pending writes", [ReportRow(label, text) for label, text in rows])
+    yield from duty_sections(judgement)
+    if judgement.accepted:
+        yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
+    yield from unseen_input_sections(judgement.unseen_inputs)
+    if judgement.code_coverage is not None:
+        yield unseen_code_section(judgement.code_coverage)
+    yield from left_out_sections(judgement)
+
+
+def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    for entry in judgement.accepted:
+        count = sum(count for kind, count in judgement.deviation_counts.items() if entry.accepts(kind))
+        term = None if entry.message_term in (None, "none") else f"{entry.message_term} term"
+        place = ", ".join(filter(None, (entry.role, entry.input, term)))
+        kind = severity_of(entry.guard)
+        yield ReportRow(
+            entry.guard, f"{kind}; {place or 'everywhere'}: {counted(count, 'step') if count else 'did not occur'}"
+        )

@@ -1,0 +1,65 @@
+"""Render a findings report for other programs, as JSON values or JUnit XML."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from raftproof.common.report.junit import JunitCase, junit_outcome, junit_xml
+from raftproof.common.report.wrapping import MAX_COLUMNS
+from raftproof.judging.judgement import document_of
+from raftproof.judging.report.content import FindingsReport, ShownReproduction
+from raftproof.judging.report.text import finding_lines
+
+
+def report_document(report: FindingsReport) -> dict[str, Any]:
+    """Return the fields of every judgement, with the findings and the extent of the test as its `details`."""
+    judgement = report.judgement
+    findings = [
+        {
+            "kind": finding.kind,
+            "title": finding.main.title,
+            "reproductions": [reproduction_document(*each) for each in finding.reproductions.items()],
+        }
+        for finding in report.findings
+    ]
+    details = {
+        "findings": findings,
+        **report.details,
+        "left_out": judgement.left_out,
+        "statistics": {name.replace(" ", "_"): count for name, count in judgement.statistics.items()},
+    }
+    return document_of(judgement) | {"details": details}
+
+
+def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any]:
+    found = shown.found
+    guards = [{"guard": deviation.guard, "step": step} for step, deviation in found.causes]
+    return {
+        "name": label,
+        "rule": found.symptom.rule,
+        "reason": shown.reason,
+        "causes": guards if found.symptom.kind == "safety" else [],
+        "deviations": guards,
+        "needs": found.needs,
+        "is_repeated": found.is_repeated,
+        "steps": dict(enumerate(shown.sentences, 1 + (shown.narration.skipped if shown.narration else 0))),
+        **shown.details,
+        "file": shown.file_name(label) if shown.saved else None,
+    }
+
+
+def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
+    judgement = report.judgement
+    outcome = junit_outcome(judgement.conclusion)
+    yield JunitCase("verdict", "verdict", outcome, judgement.headline, has_gaps=bool(judgement.gaps))
+    for finding in report.findings:
+        name = f"{finding.number}. {finding.main.title}"
+        outcome = "error" if finding.kind == "adapter" else "failure"
+        text = "\n".join(finding_lines(finding, MAX_COLUMNS))  # a file must not depend on the terminal
+        yield JunitCase("findings", name, outcome, finding.main.reason, text)
+    yield from report.checks
+    yield from (JunitCase("left_out", part.name, "skipped", str(part)) for part in judgement.skipped)
+
+
+def junit_report(report: FindingsReport) -> str:
+    """Return a test for the verdict, for each finding, and for each part that has run or was left out."""
+    return junit_xml(report.judgement.subject, report.judgement.seconds, cases_of(report))

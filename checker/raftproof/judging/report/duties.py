@@ -1,0 +1,79 @@
+"""The part of an adapter's report that says which duties were tested, and how often."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from raftproof.common.wording import counted, listed_briefly
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.duties.monitor import DutyCounts
+from raftproof.judging.adapter.verdict import AdapterJudgement
+from raftproof.judging.report.content import CoverageSection, ReportRow
+
+MAX_NOTES = 3
+
+
+def times_due(name: str, counts: DutyCounts, is_promised: bool = True) -> int:
+    return counts[name, is_promised, True] + counts[name, is_promised, False]
+
+
+def times_neglected(name: str, counts: DutyCounts, is_promised: bool = True) -> str:
+    return f"{counts[name, is_promised, False]:,} of {counted(times_due(name, counts, is_promised), 'time')}"
+
+
+def outcome_text(name: str, counts: DutyCounts, is_promised: bool) -> str:
+    if counts[name, is_promised, False]:
+        return f"neglected {times_neglected(name, counts, is_promised)}"
+    return f"met {counted(counts[name, is_promised, True], 'time')}"
+
+
+def duty_summary(judgement: AdapterJudgement) -> Iterator[str]:
+    counts = judgement.duty_counts
+    if due := [name for name in DUTIES if times_due(name, counts)]:
+        total = counted(sum(times_due(name, counts) for name in due), "time")
+        idle = f" Never due: {listed_briefly(judgement.idle_duties, most=3)}." if judgement.idle_duties else ""
+        yield f"Promised duties: {len(due)} of {len(due) + len(judgement.idle_duties)} fell due, {total} in all.{idle}"
+    neglected = unpromised_neglects(counts)
+    notes = [name for name in neglected if counts[name, False, True]][:MAX_NOTES]
+    yield from (f"Note: {name} (not promised) was {outcome_text(name, counts, False)}." for name in notes)
+    if others := [name for name in neglected if name not in notes]:
+        yield f"Neglected, but not promised: {listed_briefly(others, most=2)}."
+
+
+def unpromised_neglects(counts: DutyCounts) -> list[str]:
+    """Return the neglected duties that were not promised. Rare neglects come first, because they may be bugs."""
+    neglected = [name for name in DUTIES if counts[name, False, False]]
+    return sorted(neglected, key=lambda name: counts[name, False, False] / times_due(name, counts, False))
+
+
+def duty_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
+    counts = judgement.duty_counts
+    if rows := [ReportRow(name, outcome_text(name, counts, True)) for name in DUTIES if times_due(name, counts)]:
+        yield CoverageSection("Promised duties", rows)
+    if rows := [ReportRow(name, DUTIES[name].demand) for name in judgement.idle_duties]:
+        yield CoverageSection("Duties that never fell due", rows, "These were not tested. A higher --effort may help.")
+    if rows := [ReportRow(name, outcome_text(name, counts, False)) for name in unpromised_neglects(counts)]:
+        advice = "These do not affect the verdict. To get the story of a neglect, promise its duty."
+        yield CoverageSection("Neglected duties that were not promised", rows, advice)
+
+
+def promises_text(judgement: AdapterJudgement) -> str:
+    """Return the duties that the library has always met, as the items of a list in any of the kits' languages."""
+    lines = [f'    "{name}",' for name in judgement.met_duties]
+    heading = f"The library has met {counted(len(lines), 'duty', 'duties')} whenever they fell due."
+    return "\n".join([f"{heading} Its adapter can promise:", *lines]) if lines else "No duty was always met."
+
+
+def duty_details(judgement: AdapterJudgement) -> list[dict[str, Any]]:
+    """Return the counts of each duty, for JSON. A duty that only some runs have promised appears twice."""
+    counts = judgement.duty_counts
+    return [
+        {
+            "duty": name,
+            "promised": is_promised,
+            "due": times_due(name, counts, is_promised),
+            "neglected": counts[name, is_promised, False],
+        }
+        for is_promised in (True, False)
+        for name in DUTIES
+        if times_due(name, counts, is_promised) or (is_promised and name in judgement.idle_duties)
+    ]

@@ -1,0 +1,93 @@
+"""Draw a history: operations as bars over time, a lane for each process.
+
+The picture of a rejected history is cropped to the contradiction, so that it fits on one screen however long the
+history is. `content` chooses the operations and the labels, `layout` positions them, and `drawing` writes the SVG.
+"""
+
+from html import escape
+from pathlib import Path
+from xml.etree import ElementTree
+
+from raftproof.common.errors import UsageError
+from raftproof.judging.history import HistoryJudgement
+from raftproof.judging.report.history_picture.content import content_of, headline
+from raftproof.judging.report.history_picture.drawing import printable, svg_of
+from raftproof.judging.report.history_picture.layout import layout_of
+
+__all__ = ["page", "picture", "require_picture"]
+
+SUFFIXES = (".svg", ".html", ".htm")
+
+PAGE = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; img-src data:">
+<meta name="viewport" content="width=device-width">
+<link rel="icon" href="data:,">
+<title>{title} · raftproof</title>
+<style>
+:root {{ color-scheme: light dark; background: light-dark(#fff, #16181b); color: light-dark(#1a1d21, #e6e8ea); }}
+body {{ margin: 0 auto; max-width: 1240px; font: 14px/20px system-ui, sans-serif; }}
+figure {{ margin: 0; overflow-x: auto; }}
+h2 {{ margin: 24px 20px 8px; font-size: 14px; }}
+pre {{ margin: 0 20px 32px; font-size: 12px; white-space: pre-wrap; overflow-wrap: anywhere; }}
+header {{ display: none; margin: 16px 20px 8px; }}
+h1 {{ margin: 0 0 8px; font-size: 18px; line-height: 24px; }}
+/* On a narrow screen, the picture shrinks to an overview until the reader asks for its full size. */
+@media screen and (max-width: 900px) {{
+  header {{ display: block; }}
+  figure {{ border-block: 1px solid light-dark(#d9dce0, #363b41); }}
+  body:not(:has(:checked)) figure > svg {{ max-width: 100%; height: auto; }}
+}}
+</style>
+<header><h1>{title}</h1><label><input type="checkbox"> Show the picture at full size</label></header>
+<figure>{picture}</figure>
+<h2>Full report</h2>
+<pre>{report}</pre>
+</html>
+"""
+
+
+def picture(judgement: HistoryJudgement) -> str:
+    """Draw a judged history.
+
+    Args:
+        judgement: A result of `judge_history`.
+
+    Returns:
+        The content of an SVG file, for light and dark mode.
+
+    Examples:
+        >>> from raftproof.judging.history import ClientEvent, judge_history
+        >>> events = [ClientEvent("invoke", 0, "read"), ClientEvent("ok", 0, "read", result=7)]
+        >>> "The history is not linearizable" in picture(judge_history(events))
+        True
+    """
+    content = content_of(judgement)
+    return ElementTree.tostring(svg_of(content, layout_of(content)), encoding="unicode") + "\n"
+
+
+def page(judgement: HistoryJudgement) -> str:
+    """Draw a judged history as a web page.
+
+    Args:
+        judgement: A result of `judge_history`.
+
+    Returns:
+        The content of an HTML file without scripts: the SVG of `picture`, then the report as text.
+    """
+    report = escape(printable(str(judgement)))
+    return PAGE.format(title=escape(headline(judgement)), picture=picture(judgement), report=report)
+
+
+def require_picture(target: str | Path | None) -> None:
+    """Validate a picture's file name, so that a mistake is reported before the history is checked.
+
+    Args:
+        target: The name of the file, or None for no picture.
+
+    Raises:
+        UsageError: The name does not end with .svg, .html or .htm.
+    """
+    if target is not None and Path(target).suffix.lower() not in SUFFIXES:
+        raise UsageError(f"invalid picture name {target}: it should end with .svg or .html")

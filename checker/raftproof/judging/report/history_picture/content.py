@@ -1,0 +1,146 @@
+"""The content of a history's picture: which operations it shows, and what it says about them."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from string import ascii_lowercase, ascii_uppercase
+
+from raftproof.common.wording import counted
+from raftproof.judging.history import ClientCall, HistoryJudgement
+from raftproof.judging.history.details import NOT_MINIMAL
+from raftproof.judging.history.explanation import HistoryExplanation
+from raftproof.judging.history.models.anomaly import Anomaly, Precedence
+
+MAX_DRAWN = 150
+"""Operations in a picture without a contradiction. It shows the first ones, and is as wide as they need."""
+
+MAX_MARKED = 50
+"""Operations of an anomaly in a picture. This many lanes fit on a screen."""
+
+MAX_LISTED = 15
+"""Operations of a contradiction that the search found. This many lanes fit on a screen with the list below them."""
+
+LETTERS = ascii_uppercase + ascii_lowercase
+
+
+@dataclass(frozen=True)
+class PictureContent:
+    """The content of a picture.
+
+    Attributes:
+        headline: The verdict.
+        subtitle: The file, and the place of the fault in it.
+        reason: Why the history is rejected or inconclusive.
+        recorded: The numbers of all operations in the history. Watch events may be drawn, but are not operations.
+        context: The operations to draw if there is no violation.
+        order: A possible order in which operations took effect; for a violation, of those before the fault.
+        marked: The operations that contradict each other, by their letters. They are always drawn.
+        impossible: The marked operation whose response is rejected.
+        arrows: The dependencies of a cycle of transactions.
+        notes: Sentences about the marked operations.
+    """
+
+    headline: str
+    subtitle: str
+    reason: str
+    recorded: frozenset[int]
+    context: Sequence[ClientCall] = ()
+    order: Sequence[ClientCall] = ()
+    marked: Mapping[ClientCall, str] = field(default_factory=dict)
+    impossible: ClientCall | None = None
+    arrows: Sequence[Precedence] = ()
+    notes: Sequence[str] = ()
+
+
+def headline(judgement: HistoryJudgement) -> str:
+    level = (judgement.anomaly and judgement.anomaly.rule) or judgement.consistency
+    is_adjective = level.endswith("able")
+    match judgement.verdict:
+        case "accept":
+            return f"The history is {level}" if is_adjective else f"The history satisfies {level}"
+        case "reject":
+            return f"The history is not {level}" if is_adjective else f"The history violates {level}"
+    return "The history is inconclusive"
+
+
+def content_of(judgement: HistoryJudgement) -> PictureContent:
+    calls = judgement.history.calls
+    recorded = frozenset(call.number for call in calls if judgement.history.is_recorded(call))
+    violation = judgement.violation
+    impossible = judgement.impossible
+    if not (violation and impossible):
+        # The orders of several keys are independent: their numbers would look like one order.
+        order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
+        reason = f"but {'; '.join(judgement.gaps)}" if judgement.gaps else judgement.inconclusive_reason
+        return PictureContent(headline(judgement), judgement.subject, reason, recorded, calls[:MAX_DRAWN], order)
+
+    arrows: Sequence[Precedence] = ()
+    if judgement.explanation:
+        explanation = judgement.explanation
+        earlier = overwritten(explanation)
+        contradiction = {*explanation.needed, impossible}.difference(earlier)
+        marked = lettered(set(sorted(contradiction, key=lambda call: call.end)[-MAX_LISTED:]), impossible)
+        order = explanation.found.order
+        notes = [f"Before {marked[impossible]}, the value must have been {violation.before['state']}."]
+        if earlier:
+            notes.append(f"Not drawn: {counted(len(earlier), 'earlier write')}, which had ended and been overwritten.")
+        if len(contradiction) > len(marked):
+            notes.append(f"{marked[impossible]} is impossible. The others are the operations nearest to it.")
+        if explanation.needed and not explanation.is_minimal:
+            notes.append(f"Fewer operations may be enough: {NOT_MINIMAL}.")
+        elif not explanation.needed:
+            notes.append("raftproof did not search for the operations that contradict it.")
+    else:
+        assert judgement.anomaly
+        anomaly = judgement.anomaly
+        contradiction = set(anomaly.calls)
+        marked = lettered(contradiction, impossible)
+        order = ()
+        notes = list(cycle_notes(anomaly, marked))
+        if anomaly.cycles:
+            arrows = [edge for edge in anomaly.cycles[0].edges if edge.earlier in marked and edge.later in marked]
+
+    reason = violation.reason
+    if len(contradiction) > len(marked):
+        reason = f"only the last {len(marked)} of {len(contradiction):,} contradicting operations are drawn; {reason}"
+    return PictureContent(
+        headline=headline(judgement),
+        subtitle=f"{judgement.subject}, {violation.where}",
+        reason=reason,
+        recorded=recorded,
+        order=order,
+        marked=marked,
+        impossible=impossible,
+        arrows=arrows,
+        notes=[*notes, *(f"Note that {gap}." for gap in judgement.gaps)],
+    )
+
+
+def lettered(contradiction: set[ClientCall], impossible: ClientCall) -> dict[ClientCall, str]:
+    """Give operations letters in the order of their invocations. Of too many, keep the impossible one and the last."""
+    others = sorted(contradiction - {impossible}, key=lambda call: call.number)
+    kept = sorted([*others[-(MAX_MARKED - 1) :], impossible], key=lambda call: call.number)
+    return dict(zip(kept, LETTERS, strict=False))
+
+
+def overwritten(explanation: HistoryExplanation) -> list[ClientCall]:
+    """Return the needed writes that had ended before a later needed one began, except for the last of them.
+
+    The contradiction of a stale read has every earlier write of its value, but only to say that it was over.
+    """
+    before = [call for call in explanation.needed if call.end < explanation.call.invoked]
+    resets = [call.invoked for call in before if call.operation.function in ("write", "put")]
+    if len(explanation.part.keys) != 1 or not resets:
+        return []
+    writes = (call for call in before if call.operation.function in ("write", "put", "cas") and call.end < max(resets))
+    return sorted(writes, key=lambda call: call.end)[:-1]
+
+
+def cycle_notes(anomaly: Anomaly, marked: Mapping[ClientCall, str]) -> Iterator[str]:
+    """Yield a sentence for each arrow."""
+    if not anomaly.cycles:
+        return
+    for edge in anomaly.cycles[0].edges:
+        if edge.earlier in marked and edge.later in marked:
+            yield f"{edge.in_words(marked[edge.earlier], marked[edge.later])} ({edge.kind})"
+    if len(anomaly.cycles) > 1:
+        yield "Every other order of the writes leads to another cycle; see the report."

@@ -1,0 +1,261 @@
+"""Compute the layout of a history's picture, in pixels.
+
+Only the order of the events matters for a verdict, so the time axis keeps their order, not their distances. Each bar
+gets the width of its label. Where many events are left out, the axis has a visible *gap* of a fixed width. So a
+contradiction takes the same room whether its operations are ten events apart or a million.
+
+If space is tight, the labels shrink. The list below the bars shows the longer texts.
+"""
+
+import math
+import unicodedata
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple
+
+from raftproof.judging.history import ClientCall
+from raftproof.judging.history.events import process_text
+from raftproof.judging.history.values import text_of
+from raftproof.judging.report.history_picture.content import MAX_LISTED, PictureContent
+
+WIDTH = 1240
+FIRST_SCREEN_HEIGHT = 780
+"""The picture of a contradiction fits into a window of 1280 by 800."""
+
+MARGIN = 20
+AXIS_LEFT = 130
+AXIS_WIDTH = WIDTH - MARGIN - AXIS_LEFT
+LANES_TOP = 122
+
+CHARACTER_WIDTH = 7.25
+LINE_HEIGHT = 18
+"""Of the monospace font at 12 pixels."""
+
+BAR_HEIGHT = 22
+BAR_PADDING = 5
+
+MIN_LANE_HEIGHT = 13
+MIN_ANNOTATED_LANE_HEIGHT = 36
+LANE_HEIGHT = 42
+ARROW_LANE_HEIGHT = 76
+
+EVENT_DISTANCE = 10
+GAP_WIDTH = 56
+MIN_GAP_EVENTS = 10
+"""Fewer events than this are left out without a gap."""
+
+MAX_LABEL_COLUMNS = 48
+MAX_CONTEXT_LABEL_COLUMNS = 26
+MAX_LABEL_KEY_COLUMNS = 14
+MAX_LIST_KEY_COLUMNS = 40
+
+MAX_STRETCH = 2.5
+"""A short history is stretched towards the width of the picture, by at most this factor."""
+
+LIST_LEFT = 290
+LIST_COLUMNS = int((WIDTH - MARGIN - LIST_LEFT) / CHARACTER_WIDTH)
+MAX_WRAPPED_OPERATIONS = 8
+"""Up to this many marked operations may take two lines each in the list."""
+
+END = math.inf
+"""The position at which the bars of operations without a response end."""
+
+
+class Bar(NamedTuple):
+    """An operation on the screen."""
+
+    left: float
+    right: float
+    top: float
+    lane: int
+
+    def x_at(self, share: float) -> float:
+        return self.left + share * (self.right - self.left)
+
+
+class Gap(NamedTuple):
+    """A stretch of the axis that stands for many events."""
+
+    left: float
+    right: float
+    events: int
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The places of the parts of a picture.
+
+    Attributes:
+        width: The width of the picture.
+        lanes: The operations of each lane, from left to right.
+        lane_height: The distance between two lanes.
+        bar_height: The height of a bar.
+        bars: The operations that are drawn.
+        places: The x of each of their events, by its position in the history.
+        gaps: Where events are left out.
+    """
+
+    width: float
+    lanes: Sequence[Sequence[ClientCall]]
+    lane_height: float
+    bar_height: float
+    bars: Mapping[ClientCall, Bar]
+    places: Mapping[float, float]
+    gaps: Sequence[Gap]
+
+    @property
+    def lanes_bottom(self) -> float:
+        return LANES_TOP + self.lane_height * len(self.lanes)
+
+    @property
+    def has_room_between_lanes(self) -> bool:
+        return self.lane_height >= MIN_ANNOTATED_LANE_HEIGHT
+
+
+def layout_of(content: PictureContent) -> Layout:
+    if content.marked:
+        calls, offsets = fit_to_screen(content)
+        scale = min(MAX_STRETCH, AXIS_WIDTH / offsets[END])
+    else:
+        calls = list(content.context)
+        offsets = axis_offsets(calls, content, MAX_LABEL_COLUMNS)
+        scale = max(1, min(MAX_STRETCH, AXIS_WIDTH / offsets[END])) if calls else 1
+    places = {position: AXIS_LEFT + scale * offset for position, offset in offsets.items()}
+    width = max(WIDTH, round(places[END] + MARGIN))
+    places[END] = width - MARGIN
+
+    lanes = lanes_of(calls)
+    lane_height = lane_height_of(content, len(lanes))
+    bar_height = min(BAR_HEIGHT, lane_height - 1)
+    bars = {}
+    for number, lane in enumerate(lanes):
+        top = LANES_TOP + lane_height * number + (lane_height - bar_height) / 2
+        for call in lane:
+            bars[call] = Bar(places[call.invoked], places[end_of(call)], top, number)
+
+    gaps = []
+    for earlier, later in pairwise(places):
+        if has_gap(earlier, later):
+            middle = (places[earlier] + places[later]) / 2
+            half = min(GAP_WIDTH, places[later] - places[earlier]) * 0.4
+            gaps.append(Gap(middle - half, middle + half, events_between(earlier, later)))
+    return Layout(width, lanes, lane_height, bar_height, bars, places, gaps)
+
+
+def fit_to_screen(content: PictureContent) -> tuple[list[ClientCall], dict[float, float]]:
+    """Return the marked operations, and the offsets of their events with the longest labels that fit."""
+    calls = list(content.marked)
+    for label_columns in range(MAX_LABEL_COLUMNS, 0, -1):
+        offsets = axis_offsets(calls, content, label_columns)
+        if offsets[END] <= AXIS_WIDTH:
+            break
+    return calls, offsets
+
+
+def axis_offsets(calls: Sequence[ClientCall], content: PictureContent, label_columns: int) -> dict[float, float]:
+    """Place each event as far left as the labels allow. The result is sorted by position, and ends with END."""
+    ending_at: dict[float, list[ClientCall]] = {END: []}
+    for call in calls:
+        ending_at.setdefault(call.invoked, [])
+        ending_at.setdefault(end_of(call), []).append(call)
+    positions = sorted(ending_at)
+    # Many gaps share a third of the axis, so that the bars keep room for their letters.
+    gap_count = sum(has_gap(earlier, later) for earlier, later in pairwise(positions))
+    gap_width = min(GAP_WIDTH, AXIS_WIDTH / 3 / max(1, gap_count))
+    distance = min(EVENT_DISTANCE, AXIS_WIDTH / 3 / len(positions)) if content.marked else EVENT_DISTANCE
+    offsets = {positions[0]: 0.0}
+    for earlier, position in pairwise(positions):
+        offset = offsets[earlier] + (gap_width if has_gap(earlier, position) else distance)
+        for call in ending_at[position]:
+            limit = label_columns if call in content.marked else MAX_CONTEXT_LABEL_COLUMNS
+            if call == content.impossible and len(content.marked) <= MAX_LISTED:
+                limit = MAX_LABEL_COLUMNS  # the other labels shrink instead
+            label_width = CHARACTER_WIDTH * min(limit, columns(label_of(call, content)))
+            offset = max(offset, offsets[call.invoked] + label_width + 2 * BAR_PADDING)
+        offsets[position] = offset
+    return offsets
+
+
+def has_gap(earlier: float, later: float) -> bool:
+    return later != END and events_between(earlier, later) >= MIN_GAP_EVENTS
+
+
+def events_between(earlier: float, later: float) -> int:
+    # Stale reads may begin at negative positions, where there are no events.
+    return int(later - max(earlier, -1) - 1)
+
+
+def end_of(call: ClientCall) -> float:
+    return END if call.completed is None else call.completed
+
+
+def lanes_of(calls: Sequence[ClientCall]) -> list[list[ClientCall]]:
+    """Return a lane for each process. One gets several if its bars overlap, as after a timeout or for a stale read."""
+    lanes: list[list[ClientCall]] = []
+    for call in sorted(calls, key=lambda call: call.number):
+        for lane in lanes:
+            if lane[-1].process == call.process and end_of(lane[-1]) < call.invoked:
+                lane.append(call)
+                break
+        else:
+            lanes.append([call])
+
+    def natural_order(lane: list[ClientCall]) -> tuple[int, str]:
+        name = process_text(lane[0].process)
+        return len(name), name
+
+    return sorted(lanes, key=natural_order)
+
+
+def lane_height_of(content: PictureContent, lane_count: int) -> float:
+    """Return a height with which the lanes fit on the first screen, if possible with the texts below them."""
+    if not content.marked:
+        return LANE_HEIGHT
+    lines = sum(len(list_lines(call, content)) for call in content.marked) + len(content.notes)
+    other_lines = 4  # the spaces between the paragraphs, and the legend
+    room = FIRST_SCREEN_HEIGHT - LANES_TOP - LINE_HEIGHT * (lines + other_lines)
+    if content.arrows and LANES_TOP + MIN_ANNOTATED_LANE_HEIGHT * lane_count <= FIRST_SCREEN_HEIGHT:
+        # The arrows say the same as the notes, so those may move off the first screen.
+        return max(MIN_ANNOTATED_LANE_HEIGHT, min(ARROW_LANE_HEIGHT, room // lane_count))
+    return max(MIN_LANE_HEIGHT, min(LANE_HEIGHT, room // lane_count))
+
+
+# Texts
+
+
+def summary_of(call: ClientCall, max_key_columns: int = MAX_LABEL_KEY_COLUMNS) -> str:
+    """Return the request and its result. A long key is cut first: it is usually the same in all operations."""
+    key = text_of(call.operation.key)
+    return shortened(call.summary.replace(key, shortened(key, max_key_columns), 1), 2 * LIST_COLUMNS)
+
+
+def label_of(call: ClientCall, content: PictureContent) -> str:
+    return f"{content.marked[call]} {summary_of(call)}" if call in content.marked else summary_of(call)
+
+
+def list_lines(call: ClientCall, content: PictureContent) -> list[str]:
+    """Return the text of a marked operation for the list below the bars."""
+    text = summary_of(call, MAX_LIST_KEY_COLUMNS) + (" (may be stale)" if call.is_stale else "")
+    if columns(text) <= LIST_COLUMNS or len(content.marked) > MAX_WRAPPED_OPERATIONS:
+        return [shortened(text, LIST_COLUMNS)]
+    text = shortened(text, 2 * LIST_COLUMNS)
+    middle = len(text) // 2
+    return [shortened(text[:middle], LIST_COLUMNS), shortened(text[middle:], LIST_COLUMNS)]
+
+
+def columns(text: str) -> int:
+    """Return the width of a text in a monospace font. Chinese characters and emoji take two columns."""
+    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in text)
+
+
+def shortened(text: str, max_columns: int) -> str:
+    """Return a text without its middle if it is too wide. The request is at its start, the result at its end."""
+    if len(text) <= max_columns and columns(text) <= max_columns:  # a value may have megabytes: do not measure it
+        return text
+    for kept in range(min(len(text), max_columns) - 1, 1, -1):
+        tail = kept // 2
+        short = f"{text[: kept - tail]}…{text[-tail:]}"
+        if columns(short) <= max_columns:
+            return short
+    return "…"

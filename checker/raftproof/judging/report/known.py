@@ -1,0 +1,90 @@
+"""Report what has become of the known findings of a baseline, and of the findings that earlier runs have saved."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from raftproof.common.report.junit import JunitCase
+from raftproof.common.wording import counted, listed
+from raftproof.judging.adapter.findings.known import CheckedEntry
+from raftproof.judging.adapter.findings.patterns import ANY_CAUSE
+from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.verdict import AdapterJudgement
+from raftproof.judging.report.content import CoverageSection, ReportRow
+
+EXPECTED_FAILURE = "pytest.xfail"
+"""JUnit has no expected failures. CI systems know pytest's way to write one: a skipped test of this type."""
+
+
+def known_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
+    if judgement.entries:
+        rows = [ReportRow(f"{checked.status} {checked.number}", entry_words(checked)) for checked in judgement.entries]
+        is_current = all(checked.status == "known" for checked in judgement.entries)
+        remark = "" if is_current else "A fixed or outdated entry matches nothing, so you can delete it."
+        yield CoverageSection("Baseline", rows, remark)
+    if judgement.earlier:
+        yield earlier_section(judgement)
+
+
+def reason_of(checked: CheckedEntry) -> str:
+    return " ".join(checked.entry.reason.split()) or "no reason is given"
+
+
+def entry_words(checked: CheckedEntry) -> str:
+    """Return a line with the symptom and the reason, and a second one with the details."""
+    entry = checked.entry
+    details = [
+        f"cause: {listed(entry.cause)}" if entry.cause else "",
+        f"needs {listed(entry.needs) or 'nothing unusual'}",
+        f"matched {counted(checked.matches, 'run')}" if checked.matches else "",
+    ]
+    return f"{entry.symptom} - {checked.remark or reason_of(checked)}\n{'; '.join(filter(None, details))}"
+
+
+def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
+    rules: dict[str, list[str]] = {}
+    for old in judgement.earlier:
+        failing = "still failing" if old.reproduction or judgement.findings else "accepted"
+        status = failing if old.fails else "fixed" if old.has_passed else "undecided"
+        rules.setdefault(status, []).append(old.saved.rule)
+    rows = [ReportRow(f"{len(names)} {status}", listed(sorted(set(names)))) for status, names in rules.items()]
+    remark = (
+        "An undecided schedule did not show its fault, but that does not prove a fix, for example because some of its "
+        "requests were not possible. So its file is kept as earlier-*.json, until you delete it."
+    )
+    return CoverageSection("Findings of earlier runs", rows, remark if "undecided" in rules else "")
+
+
+def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) -> str:
+    """Return why a finding is new, although the baseline has entries with its symptom; "" if it has none."""
+    patterns = ((checked.number, checked.pattern) for checked in judgement.entries if checked.pattern)
+    alike = {number: known for number, known in patterns if known.symptom == found.pattern.symptom}
+    reasons = [
+        f"known finding {number} needs {listed(sorted(known.needs - found.pattern.needs))}"
+        for number, known in alike.items()
+        if known.cause in (found.pattern.cause, ANY_CAUSE)
+    ]
+    return "; ".join(reasons or ["each known finding with this symptom has another cause"]) if alike else ""
+
+
+def entry_tests(judgement: AdapterJudgement) -> Iterator[JunitCase]:
+    for checked in judgement.entries:
+        name = f"{checked.number}. {checked.entry.symptom}"
+        if checked.status == "known":
+            yield JunitCase("known", name, "skipped", reason_of(checked), entry_words(checked), EXPECTED_FAILURE)
+        elif checked.status == "fixed":
+            yield JunitCase("known", name, message=f"fixed: {reason_of(checked)}", has_gaps=True)
+        else:
+            yield JunitCase("known", name, "skipped", f"outdated: {checked.remark}")
+
+
+def entry_details(checked: CheckedEntry) -> dict[str, Any]:
+    entry = checked.entry
+    return {
+        "status": checked.status,
+        "reason": entry.reason,
+        "symptom": entry.symptom,
+        "cause": entry.cause,
+        "needs": entry.needs,
+        "matched_runs": checked.matches,
+        "remark": checked.remark or None,
+    }

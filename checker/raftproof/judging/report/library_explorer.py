@@ -1,0 +1,265 @@
+"""The explorer for another Raft library. Each click executes a real step through the library's adapter."""
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from copy import copy
+from dataclasses import replace
+from functools import partial
+from operator import attrgetter
+from typing import Any, cast
+
+from msgspec import structs
+
+from raftimpl.core import types as core
+from raftproof.checking.engine import Event
+from raftproof.checking.engine.protocol import SearchAborted
+from raftproof.checking.explorer.addresses import Cursor
+from raftproof.checking.explorer.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
+from raftproof.checking.explorer.limits import ExplorerLimits
+from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.process import CrashWithin
+from raftproof.common.errors import UsageError
+from raftproof.common.wording import counted
+from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.explore.audit import audit, replay_new_state
+from raftproof.judging.adapter.explore.bounds import in_words, require_capable
+from raftproof.judging.adapter.explore.library import Library, UnsoundHashError
+from raftproof.judging.adapter.explore.process import (
+    CLIENT_REQUESTS,
+    FIRST_WRITES,
+    EndlessStateError,
+    LibraryMessage,
+    LibraryNode,
+    LibrarySteps,
+    ModelInput,
+)
+from raftproof.judging.adapter.explore.system import (
+    LibraryConstraint,
+    library_properties,
+    library_system,
+    node_of,
+    of_library,
+)
+from raftproof.judging.adapter.findings.saved import SavedSchedule
+from raftproof.judging.adapter.protocol import (
+    BEGIN,
+    Adapter,
+    AdapterError,
+    ClusterEvent,
+    ClusterOptions,
+    ClusterSetup,
+    begin_run,
+)
+from raftproof.judging.report.narrators.library import LibraryNarrator
+from raftproof.judging.trace.guards import GUARDS
+from raftproof.model import Deferral, Envelope, Property, Step, System, Value
+from raftproof.narration.page import Page
+from raftproof.oracle.errors import InconclusiveError
+
+Sent = dict[tuple[int, int, bool], list[Envelope]]
+"""The messages of a schedule in their order, by their event, their receiver, and whether that one hears a leader."""
+
+INPUT_KINDS: dict[str, InputKind] = {
+    "timeout": "timeout",
+    "propose": "write",
+    "heartbeat": "heartbeat",
+    "crash": "crash",
+}
+
+
+class ExplorerSteps(LibrarySteps):
+    """Also offers the inputs of a schedule that explorations never choose, such as `apply` and demotions."""
+
+    def __init__(self, library: Library, bounds: Bounds, schedule: SavedSchedule | None) -> None:
+        super().__init__(library, bounds, allow=GUARDS)
+        self._is_searching = False
+        self._is_lagging = schedule is not None and schedule.options.lagging_apply
+        self._requests = [
+            ClusterEvent(0, event.do, "", member=event.member, to=event.to, add=event.add, remove=event.remove)
+            for event in (schedule.events if schedule else ())
+            if event.do in ("change", "change_voters", "transfer")
+        ]
+
+    def inputs(self, node: LibraryNode) -> Iterator[ModelInput]:
+        yield from dict.fromkeys([*super().inputs(node), *self._requests])
+        view = node.state.view.node
+        if self._is_lagging and len(view.applied) < view.server.commit_index:
+            yield ClusterEvent(0, "apply", "")
+
+    def within(self, bounds: Bounds) -> "ExplorerSteps":
+        """Return the steps for a search. They share their nodes and messages, which are compared by identity."""
+        steps = copy(self)
+        steps.bounds = bounds
+        steps._is_searching = True
+        return steps
+
+    def step(self, node: LibraryNode, input: ModelInput) -> Step | Deferral:
+        step = super().step(node, input)
+        if isinstance(step, Step) and not self._is_searching:
+            # Hidden steps threaten only a search, which they could make endless. The user may take any number.
+            cast(LibraryNode, step.state).hidden_steps = 0
+        return step
+
+
+class LibrarySemantics(ClusterSemantics):
+    """Numbers the requests to a library, except for the write that stands in for a no-op."""
+
+    def actual_input(self, input: Value, ghost: Any) -> Value:
+        if isinstance(input, ClusterEvent) and input.do in CLIENT_REQUESTS and input.number < FIRST_WRITES:
+            return structs.replace(input, number=1 + (ghost.writes if input.do == "propose" else len(ghost.reads)))
+        return input
+
+
+class LibraryExplorer(ClusterExplorer):
+    """The cluster of a running adapter.
+
+    Args:
+        adapter: The library's adapter.
+        bounds: The cluster, and the bounds from which a search starts.
+        schedule: If given, the cluster gets the schedule's seed, modes and library options.
+        named: The bounds that also apply while stepping, because the user asked for them.
+
+    Raises:
+        UsageError: The adapter lacks a capability that the bounds need.
+        AdapterError: The adapter fails.
+    """
+
+    def __init__(
+        self, adapter: Adapter, bounds: Bounds, schedule: SavedSchedule | None = None, named: Collection[str] = ()
+    ) -> None:
+        self._capabilities = capabilities_of(adapter)
+        require_capable(self._capabilities, bounds)
+        setup = ClusterSetup(options=ClusterOptions(bounds.pre_vote, bounds.batch))
+        setup = schedule.schedule.setup if schedule else setup.resized(bounds.servers, bounds.spares)
+        begun = begin_run(adapter, setup)
+        self.title = f"Explore {begun.implementation}"
+        self._library = Library(adapter, begun, setup.servers)
+        self._library.on_new_state = partial(replay_new_state, self._library)
+        limits = ExplorerLimits(bounds, named)
+        self._steps = ExplorerSteps(self._library, limits.for_inputs(), schedule)
+        properties = library_properties(bounds)
+        subject = ", ".join([str(begun.implementation), *(setup.options.describe() if schedule else ())])
+        footer = f"{subject}. Bounds: {self.describe_bounds(limits.for_display())}."
+        narrator = LibraryNarrator(self._steps, properties, footer, setup.options.lagging_apply)
+        constraint = LibraryConstraint(self._steps.within(limits.for_constraint()))
+        with plain_errors():
+            system = replace(library_system(self._steps), permute=None, constraint=constraint)
+            super().__init__(system, properties, narrator, limits, bounds.raft())
+
+    def semantics_of(self, system: System) -> LibrarySemantics:
+        return LibrarySemantics(system)
+
+    def server_of(self, node: LibraryNode) -> core.ServerState:
+        return node_of(node).server
+
+    def kind_of(self, input: ModelInput) -> InputKind:
+        if isinstance(input, ClusterEvent):
+            return INPUT_KINDS.get(input.do, "other")
+        return "crash" if isinstance(input, CrashWithin) else "other"
+
+    def system_within(self, bounds: Bounds) -> System:
+        return replace(library_system(self._steps.within(bounds)), permute=None)
+
+    def describe_bounds(self, bounds: Bounds) -> str:
+        return in_words(bounds, self._capabilities)
+
+    def page(self, address: str, is_live: bool = True) -> Page:
+        with plain_errors():
+            return super().page(address, is_live)
+
+    def cursor(self, address: str) -> Cursor:
+        with plain_errors():
+            return super().cursor(address)
+
+    def goals(self) -> dict[str, Property]:
+        return {goal.name: of_library(goal) for goal in LEADER_GOALS} | super().goals()
+
+    def assumption(self) -> str:
+        with plain_errors():
+            audited = counted(audit(self._library), "step")
+        return f" This assumes that states with equal hashes behave alike; {audited} were audited."
+
+    def address_of_schedule(self, schedule: SavedSchedule) -> str:
+        """Return the behaviour with the events of a schedule. Raises UsageError if the library cannot follow them."""
+        cursor = self.cursor("")
+        sent: Sent = {}
+        for pid, step in self.semantics.first_steps:
+            note_sends(sent, BEGIN, pid, step)
+        with plain_errors():
+            for event in schedule.events:
+                if event.do != "restart":  # in the model, it is a part of the crash
+                    self._take(cursor, event, sent)
+        return cursor.address
+
+    def _take(self, cursor: Cursor, event: ClusterEvent, sent: Sent) -> None:
+        pid = self.names.index(event.server)
+        if event.crash_after is not None:
+            cursor.take_event(Event(pid, CrashWithin(event.crash_after)))
+        if event.do == "deliver":
+            envelopes = sent.get((event.source, pid, event.hears_leader), [])[event.position :]
+            fitting = [Event.delivery(envelope) for envelope in envelopes]
+        else:
+            fitting = [option.event for option in cursor.options().values() if is_input(option.event, pid, event)]
+        if not fitting:
+            raise UsageError(f"the model cannot follow event {event.number} of the schedule: open it without --adapter")
+        cursor.take_event(fitting[0])
+        note_sends(sent, event.number, pid, cursor.behaviour.transitions[-1].step)
+
+
+def is_input(candidate: Event, pid: int, event: ClusterEvent) -> bool:
+    input = candidate.input
+    content = attrgetter("do", "member", "to", "add", "remove")
+    return candidate.pid == pid and isinstance(input, ClusterEvent) and content(input) == content(event)
+
+
+def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
+    for to, message in step.sends if step else ():
+        assert isinstance(message, LibraryMessage)
+        sent.setdefault((source, to, message.hears_leader), []).append(Envelope(to, sender, message))
+
+
+def bounds_around(schedule: SavedSchedule) -> Bounds:
+    """Return bounds that allow the events of a schedule, and one more term, write and crash."""
+    counts = Counter[str](event.do for event in schedule.events)
+    # The bounds count each arrival of a forwarded request, and a schedule may deliver such a message repeatedly.
+    forwarded = [
+        (event.source, event.server, event.position) for event in schedule.events if event.message_type == "Other"
+    ]
+    counts.update({do: len(forwarded) - len(set(forwarded)) for do in CLIENT_REQUESTS if counts[do]})
+    crash_points = sum(event.crash_after is not None for event in schedule.events)
+    options: dict[str, Any] = {} if schedule.options.batch is None else {"batch": schedule.options.batch}
+    return Bounds(
+        servers=len(schedule.servers) - len(schedule.spares),
+        spares=len(schedule.spares),
+        network=schedule.network,
+        pre_vote=schedule.options.pre_vote,
+        terms=1 + max((step.state.term for step in schedule.trace), default=0),
+        writes=1 + counts["propose"],
+        crashes=1 + counts["crash"] + crash_points,
+        crash_points=crash_points > 0,
+        heartbeats=counts["heartbeat"],
+        reads=counts["read"],
+        forwarding=True,
+        compactions=counts["compact"],
+        transfers=counts["transfer"],
+        quorum_timeouts=counts["check_quorum"],
+        changes=max(counts["change"] + counts["change_voters"], int(bool(schedule.spares))),
+        joint=counts["change_voters"] > 0,
+        learners=any(event.to == "learner" for event in schedule.events),
+        **options,
+    )
+
+
+@contextmanager
+def plain_errors() -> Iterator[None]:
+    """Turn the exceptions that end a search into an AdapterError."""
+    try:
+        try:
+            yield
+        except SearchAborted as aborted:
+            raise aborted.__cause__ or aborted from None
+    except UnsoundHashError as unsound:
+        raise AdapterError(" ".join([f"{unsound.summary}.", *unsound.lines])) from unsound
+    except (InconclusiveError, EndlessStateError) as error:
+        raise AdapterError(str(error)) from error

@@ -1,0 +1,1 @@
+"""Describe the runs of other implementations as narrations."""

@@ -1,0 +1,144 @@
+"""Narrate a schedule that `raftproof judge adapter` has saved. Its report and the explorer show the same narration."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted, listed, server_phrase
+from raftproof.judging.adapter.descriptions import describe_result, short_data
+from raftproof.judging.adapter.findings.saved import SavedSchedule, SavedStep
+from raftproof.judging.adapter.findings.story import Log, logs_after
+from raftproof.judging.report.narrators.traces import MAX_ENTRIES, MAX_STEPS, NEW_SERVER, MessageMatcher, add_violation
+from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownState
+from raftproof.narration.sentences import add_sentence, message_text
+from raftproof.oracle.steps import Message, TraceState, TraceStep
+from raftspec.properties import NO_PANIC
+
+
+def narrate_schedule(saved: SavedSchedule) -> Narration:
+    """Narrate the steps that an implementation took in a schedule, or the last ones if they are very many."""
+    footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
+    narration = ScheduleNarrator(saved).narrate(footer)
+    if saved.down is not None:
+        add_standstill(narration, saved)
+    elif saved.rule == NO_PANIC.name:
+        add_failure(narration, saved.reason)
+    else:
+        add_violation(narration, saved.rule, saved.reason)
+    return narration
+
+
+def shown_state(state: TraceState, log: Log, is_complete: bool = False) -> ShownState:
+    offset = 0 if is_complete else max(0, len(log) - MAX_ENTRIES)
+    entries = (ShownEntry(e.term, str(e.configuration or short_data(e.data or "no-op"))) for e in log[offset:])
+    return ShownState(
+        state.role, state.term, state.vote or "", tuple(entries), offset, state.commit, has_snapshot=False
+    )
+
+
+class ScheduleNarrator:
+    """Goes through the story of a saved schedule, and keeps the latest state of each server."""
+
+    def __init__(self, saved: SavedSchedule) -> None:
+        self._saved = saved
+        self._latest: dict[str, tuple[TraceState, Log]] = {}
+        self._down: set[str] = set()
+        self._sent: dict[object, Message] = {}
+
+    def narrate(self, footer: str) -> Narration:
+        saved = self._saved
+        skipped = max(0, len(saved.steps) - MAX_STEPS)
+        narration = Narration("", list(saved.servers), [], footer=footer, skipped=skipped)
+        matcher = MessageMatcher(narration, has_ids=True)
+        for number, (step, reported, log) in enumerate(self._story(matcher), 1):
+            if number == skipped + 1:
+                narration.start = list(map(self._state_of, saved.servers))
+            told = self._tell(step, reported, log)
+            if number > skipped:
+                narration.steps.append(told)
+                if received := (reported.message if reported else self._sent.get(step.message_id)):
+                    told.kind = "receive" if told.kind == "input" else told.kind
+                    told.message = matcher.receive(received)
+                for message in reported.sends if reported else ():
+                    matcher.send(message, number - skipped)
+        narration.start = narration.start or list(map(self._state_of, saved.servers))
+        return narration
+
+    def _story(self, matcher: MessageMatcher) -> Iterator[tuple[SavedStep, TraceStep | None, Log]]:
+        later = []
+        for step, log in zip(self._saved.trace, logs_after(self._saved.trace), strict=True):
+            self._sent |= {message.id: message for message in step.sends if message.id is not None}
+            if step.server in self._latest:
+                later.append((step, log))
+            else:
+                self._latest[step.server] = step.state, log
+                for message in step.sends:
+                    matcher.send(message, 0)
+        reported = iter(later)
+        for saved in self._saved.steps:
+            yield (saved, *next(reported)) if saved.is_reported else (saved, None, ())
+
+    def _state_of(self, server: str, is_complete: bool = False) -> ShownState:
+        state = shown_state(*self._latest[server], is_complete) if server in self._latest else NEW_SERVER
+        return replace(state, role=DOWN) if server in self._down else state
+
+    def _tell(self, step: SavedStep, reported: TraceStep | None, log: Log) -> NarratedStep:
+        server = step.server
+        before = self._state_of(server, is_complete=True)
+        told = NarratedStep(self._saved.servers.index(server), "input", step.input, step.input, before)
+        if reported:
+            self._down.discard(server)
+            told.state = shown_state(reported.state, log, is_complete=True)
+            told.changes = list(filter(None, [describe_result(reported, self._latest[server][0])]))
+            self._latest[server] = reported.state, log
+            add_sentence(told, before, reported, applies_later=True)
+            told.text += self._addressees(reported) + client_results(reported)
+        elif message := self._sent.get(step.message_id):
+            told.text = f"gets {message_text(message)} from {server_phrase(message.sender)}"
+        told.text += step.remark
+        if step.crashes:
+            told.kind, told.is_key = "crash", True
+            self._down.add(server)
+        told.state = self._state_of(server)  # a picture has room only for the end of a log
+        told.notes = [Note("", title, text) for title, text in step.marks]
+        return told
+
+    def _addressees(self, step: TraceStep) -> str:
+        """Name the servers that get a heartbeat, if some member does not."""
+        addressees = sorted({message.to for message in step.sends})
+        members = step.state.configuration.voters if step.state.configuration else self._saved.schedule.setup.members
+        if step.event != "heartbeat" or not addressees or {*members} <= {step.server, *addressees}:
+            return ""
+        return f", and sends only to {listed([server_phrase(server) for server in addressees])}"
+
+
+def client_results(step: TraceStep) -> str:
+    results = [f"answers {read.read} with {counted(read.applied, 'entry', 'entries')} applied" for read in step.answers]
+    results += [f"refuses {'the ' * (name in ('change', 'transfer'))}{name}" for name in step.refused]
+    return f"; it {listed(results)}" if results else ""
+
+
+def add_failure(narration: Narration, reason: str) -> None:
+    narration.title = f"Step {narration.skipped + len(narration.steps)} fails"
+    narration.explanation = reason
+    for step in narration.steps[-1:]:
+        step.notes.insert(0, Note(NO_PANIC.name, "This step fails", reason))
+
+
+def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
+    """Mark where the faults end, and the steps that repeat."""
+    last = len(saved.steps)
+    recovery_start, loop_start = saved.recovery
+    down = [server_phrase(server) for server in saved.down or ()]
+    stay = f", but {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
+    recovery = f"Messages in flight are lost. Then the faults end{stay}"
+    for number, step in enumerate(narration.steps, narration.skipped):
+        headings = [recovery] * (number == recovery_start) + ["These steps repeat"] * (number == loop_start)
+        step.heading = ". ".join(headings)
+        step.repeats = number >= loop_start
+    narration.title = f"The cluster stalls: {saved.rule} is violated"
+    narration.violated = saved.rule
+    narration.stay_down = list(saved.down or ())
+    narration.recovery_start = recovery_start - narration.skipped
+    ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
+    narration.explanation = f"{ending}: {saved.reason}."

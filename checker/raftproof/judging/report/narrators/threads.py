@@ -1,0 +1,286 @@
+"""Narrates the timeline of a threaded Raft: the steps, as in any other trace, and the injected faults."""
+
+import re
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted, listed
+from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, add_violation
+from raftproof.judging.threads.diagnosis.causes import STATE_MACHINE_RULES
+from raftproof.judging.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
+from raftproof.judging.threads.moments import ObservedState, ServerMoment, request_of, traced
+from raftproof.judging.threads.reproductions import RunReproduction
+from raftproof.judging.threads.schedules import MILLISECOND, SECOND
+from raftproof.judging.threads.timeline import OF_THE_NETWORK
+from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
+from raftproof.narration.sentences import add_sentence, entries_text, message_text
+from raftproof.oracle import steps as trace
+
+WAITS = {
+    "call": "in a call",
+    "chan send": "to send on a channel",
+    "chan receive": "to receive from a channel",
+    "select": "in a select",
+    "sleep": "in a sleep",
+    "sync.Cond.Wait": "on a condition variable",
+    "sync.Mutex.Lock": "for a mutex",
+    "sync.RWMutex.Lock": "for a mutex",
+    "sync.RWMutex.RLock": "for a mutex",
+}
+
+
+def duration_text(microseconds: int) -> str:
+    if microseconds >= SECOND:
+        return f"{microseconds / SECOND:.1f} s"
+    return f"{microseconds / MILLISECOND:.{1 if microseconds < 10 * MILLISECOND else 0}f} ms"
+
+
+def is_effect_unknown(moment: ServerMoment) -> bool:
+    """Return whether the usual sentence would rest on a guess: a term or a vote that could not be decoded or seen."""
+    request = moment.message
+    if isinstance(request, trace.Other):
+        return request.term == 0 < moment.before.term
+    if not isinstance(request, trace.RequestVote | trace.PreVote) or request.term < moment.before.term:
+        return False
+    return not any(isinstance(sent, trace.RequestVoteResponse | trace.PreVoteResponse) for sent in moment.sends)
+
+
+def holds_entries(view: ObservedState, request: trace.AppendEntries) -> bool:
+    """Return whether a request has entries, and a log has them at their indexes."""
+    return bool(request.entries) and traced(view.log[request.prev_index :][: len(request.entries)]) == request.entries
+
+
+def shown_state(view: ObservedState, is_complete: bool = False) -> ShownState:
+    offset = view.offset if is_complete else max(view.offset, len(view.log) - MAX_ENTRIES)
+    log = tuple(ShownEntry(entry.term, command_name(entry.command)) for entry in view.log[offset:])
+    vote = "" if view.vote == NOBODY else server_name(view.vote)
+    return ShownState(view.role, view.term, vote, log, offset, view.commit, has_snapshot=offset == view.offset)
+
+
+def network_text(event: RunEvent) -> str:
+    names = listed([server_name(each) for each in sorted(set(event.servers))])
+    is_one = len(set(event.servers)) == 1
+    if event.kind == "elect":
+        return f"Only the RPCs that {server_name(event.server)} makes get through"
+    if event.kind == "recover":
+        return f"No more faults, but {names} {'stays' if is_one else 'stay'} cut off" if names else "No more faults"
+    return f"{names} {'is' if is_one else 'are'} cut off from the others" if names else "All links work"
+
+
+class TimelineNarrator:
+    """Builds the `narration` of a reproduction. A change of the network becomes the heading of the next step."""
+
+    def __init__(self, found: RunReproduction) -> None:
+        self._found = found
+        self._events = found.events
+        self._calls = {event.call: event for event in found.events if event.kind == "call"}
+        self._replies = {event.call: event for event in found.events if event.kind == "reply"}
+        self._told: list[ServerMoment] = []
+        self._is_about_sends = found.symptom.rule in STATE_MACHINE_RULES
+        self.numbers: dict[int, int] = {}
+        """The number of each step, by the number of its moment in the timeline."""
+        servers = found.schedule.servers
+        self.narration = Narration("", list(map(server_name, range(servers))), [NEW_SERVER] * servers)
+        heading = ""
+        for number, moment in enumerate(found.timeline, 1):
+            if moment.event.kind in OF_THE_NETWORK:
+                heading = network_text(moment.event)
+            else:
+                self._add(moment, heading)
+                self.numbers[number] = len(self._told)
+                heading = ""
+        self._add_faults()
+
+    def _add(self, moment: ServerMoment, heading: str) -> None:
+        told = NarratedStep(moment.server, "input", "", "", shown_state(moment.after), heading=heading)
+        if moment.input:
+            self._describe_step(told, moment)
+        else:
+            self._describe_event(told, moment)
+        if moment.repeats or isinstance(moment.message, trace.Other):
+            told.text += self._call_details(moment)
+        if moment.repeats:
+            told.repeats = True
+            if not any(step.repeats for step in self.narration.steps):
+                told.heading = "At the end, calls like these repeat"
+        elif moment.event.kind == "waiter" and not any(each.event.kind == "waiter" for each in self._told):
+            told.heading = "At the end, these goroutines wait"
+        self.narration.steps.append(told)
+        self._told.append(moment)
+
+    def _call_details(self, moment: ServerMoment) -> str:
+        """Return a message in the program's own fields. If it repeats, add the line of the call or of the reply."""
+        call, reply = self._calls[moment.call], self._replies.get(moment.call)
+        if reply and moment.event.kind == "return":
+            fields, line = reply.text, call.place and f"; the call is at {call.place}"
+        else:
+            fields, line = call.text, f"; it replies after {reply.place}" if reply and reply.place else ""
+        return f": {compact(fields)}{line if moment.repeats else ''}"
+
+    def _describe_step(self, told: NarratedStep, moment: ServerMoment) -> None:
+        before, after = moment.before, moment.after
+        told.text = input_text(moment, self._found.is_readable)
+        # A follower's commit index is not its state machine here, so its sentence must not say "applies".
+        has_led = after.role == "leader" or (before.role, before.term) == ("leader", after.term)
+        learns = after.commit > before.commit and not has_led
+        if learns or (moment.input == "propose" and moment.count > 1):
+            before = before._replace(commit=after.commit)
+        if before.role == "candidate" and after.role == "follower":  # its lost election is not shown
+            before = before._replace(role="follower")
+        # A picture has room only for the end of a log, but the sentence must be true of the whole log.
+        told.state = shown_state(after, is_complete=True)
+        known = shown_state(before, is_complete=True)
+        add_sentence(told, known, moment.as_step())
+        told.state = shown_state(after)
+        is_ignored = isinstance(moment.message, trace.AppendEntries) and not holds_entries(after, moment.message)
+        if is_ignored or moment.event.kind == "return":
+            told.text = told.text.replace("stores", "gets", 1)
+        if not self._found.is_readable:  # then the log contains only the applied commands
+            told.text = re.sub(r": it lacks entry \d+ of term \d+", "", told.text)
+        if moment.message:
+            told.kind = "receive"
+            told.message = self._add_message(moment.message, moment.sent_at)
+            if moment.count > 1 and isinstance(moment.message, trace.AppendEntries):
+                told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
+            elif is_effect_unknown(moment):
+                told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"
+        if learns and moment.input != "start" and moment.count == 1:
+            told.text += f"; its commit index is {after.commit}"
+        told.text += self._lateness(moment)
+
+    def _lateness(self, moment: ServerMoment) -> str:
+        if not moment.message:
+            return ""
+        leg = "reply" if moment.event.kind == "return" else "request"
+        delays = [e for e in self._events if e.call == moment.call and e.fault and e.fault.at == leg]
+        return f" ({duration_text(moment.event.time - delays[0].time)} late)" if delays else ""
+
+    def _add_message(self, message: trace.Message, sent_at: int) -> int:
+        """Let its arrow begin at the last shown step of the sender before it."""
+        source, to = (self.narration.lanes.index(name) for name in (message.sender, message.to))
+        rows = [row for row, each in enumerate(self._told, 1) if each.server == source and each.position <= sent_at]
+        self.narration.messages.append(
+            ShownMessage(source, to, max(rows, default=0), message.term, message_text(message))
+        )
+        return len(self.narration.messages) - 1
+
+    def _describe_event(self, told: NarratedStep, moment: ServerMoment) -> None:
+        event = moment.event
+        told.is_key = event.kind in ("crash", "fault", "failure") or (event.kind == "waiter" and event.ok)
+        if event.fault and event.fault.kind == "lose":
+            call = self._calls[event.call]
+            request = request_of(call)
+            told.text = f"never gets {message_text(request)} from {request.sender}"
+            if event.fault.at == "reply":
+                told.text = f"never gets {request.to}'s reply to {message_text(request)}"
+        else:
+            told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
+        if event.sender and moment.position in self._found.found.witnesses and self._is_about_sends:
+            told.text += f" at {event.place}"
+        if event.kind == "resume":
+            pauses = [
+                e
+                for e in self._events[: moment.position]
+                if e.fault and (e.server, e.place) == (event.server, event.place)
+            ]
+            told.text += f", after {duration_text(event.time - pauses[-1].time)}"
+        if event.kind == "crash":
+            told.kind = "crash"
+            told.state = replace(told.state, role=DOWN)
+
+    def _add_faults(self) -> None:
+        found, narration = self._found, self.narration
+        for number, deviation in found.causes:
+            step = narration.steps[self.numbers[number] - 1]
+            step.notes.append(Note("", f"Raft forbids this ({deviation.guard})", deviation.first.reason))
+        if found.symptom.kind == "standstill":
+            narration.title = f"The cluster stalls: {found.symptom.rule} is violated"
+            narration.explanation = f"{found.found.reason}."
+            narration.violated = found.symptom.rule
+        else:
+            add_violation(narration, found.symptom.rule, found.found.reason)
+
+
+def input_text(moment: ServerMoment, is_readable: bool) -> str:
+    """Describe a step without a message. `add_sentence` adds elections and commits."""
+    before, after = moment.before, moment.after
+    if moment.input == "start":
+        has = f" in term {after.term}, with {counted(len(after.log), 'entry', 'entries')}"
+        return f"restarts{has if is_readable else ''}"
+    if moment.input == "propose":
+        commands = [command_name(entry.command) for entry in after.log[len(before.log) :]]
+        added = listed(commands) if len(commands) <= 3 else f"{len(commands)} commands"
+        # Roles are inferred, and a server that has voted for itself may lead without having shown it yet.
+        although = ", although it is a follower" if after.role == "follower" and after.vote != moment.server else ""
+        return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}{although}"
+    if after.log != before.log:
+        return f"changes its log, which now ends at index {len(after.log)}"
+    if before.role == "leader" and after.role != "leader":
+        return f"steps down, in term {after.term}"
+    if after.term != before.term:
+        return f"enters term {after.term}"
+    if after.commit < before.commit:
+        return f"lowers its commit index from {before.commit} to {after.commit}"
+    if after.vote == NOBODY != before.vote:
+        return f"forgets its vote for {server_name(before.vote)}"
+    sent = [f"sends {message_text(each)} of term {each.term} to {each.to}" for each in moment.sends]
+    return "" if after.commit > before.commit and after.role == "leader" else next(iter(sent), "changes its state")
+
+
+def event_text(event: RunEvent) -> str:
+    at = event.place and f" at {event.place}"
+    locked = ", holding a lock" if event.ok else ""
+    return {
+        "crash": f"crashes{at}",
+        "fault": f"has a goroutine that pauses{at}{locked}",
+        "resume": f"resumes the goroutine{at}",
+        "failure": f"fails{at}",
+        "waiter": f"has a goroutine that waits {WAITS.get(event.text, f'({event.text})')}{at}{locked}",
+        "apply": f"applies {command_name(event.command)} at index {event.index}",
+        "snapshot": f"takes a snapshot up to entry {event.index}",
+        "restore": f"restores its state machine from a snapshot up to entry {event.index}",
+        "promise": f"accepts {command_name(event.command)} as entry {event.index} in term {event.term}",
+        "leadership": f"says that it {'leads' if event.ok else 'is in'} term {event.term}",
+        "vote": f"votes for {server_name(event.peer)} in term {event.term}",
+        "transfer": f"is asked to hand over to {server_name(event.peer)}",
+        "propose": f"gets the command {command_name(event.command)}",
+        "start": "starts",
+    }.get(event.kind, "fails")
+
+
+def compact(fields: str) -> str:
+    return fields.replace('"', "").replace(",", ", ")[:200]
+
+
+def log_lines(output: bytes) -> Iterator[str]:
+    """Yield all events of a detailed run, with their virtual times, and the program's own output between them."""
+    for number, part in enumerate(RECORD.split(output)):
+        if number % 2 == 0:
+            yield from part.decode(errors="replace").splitlines()
+        else:
+            (event,) = DECODER.decode(b"[%s]" % part)
+            if text := log_text(event):
+                yield f"[{event.time / SECOND:10.6f}] {text}"
+
+
+def log_text(event: RunEvent) -> str:
+    name, peer = server_name(event.server), server_name(event.peer)
+    if event.kind in OF_THE_NETWORK:
+        return network_text(event)
+    if event.kind in ("library", "step", "watch", "end", "recovery_ends", "unreadable", "saved"):
+        return ""
+    if event.state:
+        state = event.state
+        entries = " ".join(f"{entry.term}:{command_name(entry.command)}" for entry in state.log)
+        vote = "none" if state.vote == NOBODY else server_name(state.vote)
+        return f"{name} has term {state.term}, vote {vote}, commit {state.commit}, log {state.offset}+[{entries}]"
+    if event.fault and event.fault.kind != "pause":
+        return f"{name} gets the {event.fault.at} #{event.call} late, or never" if event.call else ""
+    texts = {
+        "call": f"calls {peer}: #{event.call} {event.message and event.message.type} {event.text}",
+        "deliver": f"gets #{event.call} from {peer}",
+        "reply": f"replies to #{event.call}: {event.text}",
+        "return": f"gets the reply to #{event.call} from {peer}",
+    }
+    return f"{name} {texts.get(event.kind) or event_text(event)}"

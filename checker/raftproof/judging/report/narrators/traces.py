@@ -1,0 +1,248 @@
+"""Narrates the traces of other implementations.
+
+A trace can have millions of steps, and it records only the changes of each log. So the steps are collected while the
+validator, which knows the whole logs, goes through the trace, and only the last ones are kept.
+"""
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Hashable, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.common.errors import UsageError
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.judgement import Violation
+from raftproof.judging.trace.api import judge_trace
+from raftproof.judging.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
+from raftproof.judging.trace.etcd.validator import EtcdTraceValidator
+from raftproof.judging.trace.formats import FormatName
+from raftproof.judging.trace.validator import STEP, TraceValidator, without_id
+from raftproof.narration.records import (
+    NarratedStep,
+    Narration,
+    Note,
+    Place,
+    ShownEntry,
+    ShownMessage,
+    ShownState,
+)
+from raftproof.narration.sentences import add_sentence, message_text
+from raftproof.oracle import steps as trace
+from raftproof.oracle.log import LogEntry, SpecLog
+
+MAX_STEPS = 300
+"""A narration has the last steps of a trace."""
+
+MAX_ENTRIES = 10
+"""A state has the last entries of its log."""
+
+MAX_SERVERS = 50
+MAX_COMMAND_LENGTH = 40
+
+NEW_SERVER = ShownState("follower", term=0)
+
+VERDICTS = {
+    "accept": "The trace is accepted",
+    "reject": "The trace is rejected",
+    "inconclusive": "The trace is inconclusive",
+    "deviates": "The trace deviates from Raft",
+}
+
+RecordedStep = trace.TraceStep | EtcdEvent
+RecordedMessage = trace.Message | EtcdMessage
+
+
+class ValidatedStep(NamedTuple):
+    """A step of a trace, its server with the log after it, and the new kinds of deviations in it."""
+
+    step: RecordedStep
+    server: str
+    log: SpecLog
+    deviations: list[Violation]
+
+
+class MessageMatcher:
+    """Adds the messages of a trace to a narration, and finds the sending of each one that arrives.
+
+    With `has_ids`, each message has an id of its own, so equal messages can be told apart.
+    """
+
+    def __init__(self, narration: Narration, has_ids: bool = False) -> None:
+        self._key: Callable[[RecordedMessage], Hashable] = (lambda message: message) if has_ids else content_of
+        self._narration = narration
+        # Positions in `narration.messages`, by the content of the message
+        self._newest: dict[Hashable, int] = {}
+        self._in_flight: dict[Hashable, deque[int]] = defaultdict(deque)
+
+    def send(self, message: RecordedMessage, step: int) -> None:
+        """Add a message, unless it is from or to a server without a lane."""
+        if isinstance(message, EtcdMessage):
+            sender = message.source
+            text = message.type
+        else:
+            sender = message.sender
+            text = message_text(message)
+        lanes = self._narration.lanes
+        messages = self._narration.messages
+        if sender in lanes and message.to in lanes:
+            self._newest[self._key(message)] = len(messages)
+            self._in_flight[self._key(message)].append(len(messages))
+            messages.append(ShownMessage(lanes.index(sender), lanes.index(message.to), step, message.term, text))
+
+    def receive(self, message: RecordedMessage) -> int | None:
+        """Return the position of the oldest equal message in flight; of a duplicate, that of the newest."""
+        content = self._key(message)
+        if content not in self._newest:  # it was sent before the first step that is kept
+            self.send(message, step=0)
+        waiting = self._in_flight[content]
+        return waiting.popleft() if waiting else self._newest.get(content)
+
+
+def content_of(message: RecordedMessage) -> Hashable:
+    return message if isinstance(message, EtcdMessage) else without_id(message)
+
+
+class TraceWindow:
+    """Keeps the last steps of a trace, up to step number `end`, while the trace is judged."""
+
+    def __init__(self, end: int | None = None) -> None:
+        self._end = end
+        self._steps: deque[ValidatedStep] = deque()
+        self._earlier: dict[str, ValidatedStep] = {}  # the last step of each server before the window
+        self._step_count = 0
+        self._deviation_count = 0
+        # The validator's logs have no commands. These are by index and term: of any server, and of each one, because
+        # a faulty implementation may give two entries the same index and term.
+        self._commands: dict[tuple[int, int], str] = {}
+        self._own_commands: dict[str, dict[tuple[int, int], str]] = defaultdict(dict)
+
+    def add(self, validator: TraceValidator | EtcdTraceValidator, step: RecordedStep) -> None:
+        if self._step_count == self._end:
+            return
+        server = step.nid if isinstance(step, EtcdEvent) else step.server
+        log = validator.log_of(server)
+        if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
+            log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
+        deviations = [each.first for each in validator.deviations.values()]
+        self._steps.append(ValidatedStep(step, server, log, deviations[self._deviation_count :]))
+        self._step_count += 1
+        self._deviation_count = len(deviations)
+        if len(self._steps) > MAX_STEPS:
+            oldest = self._steps.popleft()
+            self._earlier[oldest.server] = oldest
+
+    def narration(self, title: str, footer: str) -> Narration:
+        """Narrate the steps. Raises UsageError for too many servers."""
+        servers = {*self._earlier, *(each.server for each in self._steps)}
+        if len(servers) > MAX_SERVERS:
+            raise UsageError(f"cannot draw {len(servers):,} servers: expected at most {MAX_SERVERS}")
+        names = sorted(servers, key=lambda name: (len(name), name))  # "s2" before "s10"
+        for judged in reversed(self._steps):
+            self._commands |= commands_in(judged.step)
+        states = {name: self._state_after(each) for name, each in self._earlier.items()}
+        start = [states.get(name, NEW_SERVER) for name in names]
+        narration = Narration(title, names, start, footer=footer, skipped=self._step_count - len(self._steps))
+        matcher = MessageMatcher(narration)
+        for number, judged in enumerate(self._steps, 1):
+            self._own_commands[judged.server] |= commands_in(judged.step)
+            told = self._step(judged, names.index(judged.server), states.get(judged.server))
+            received = received_in(judged.step)
+            if received is not None:
+                told.kind = "receive"
+                told.message = matcher.receive(received)
+            for message in sent_in(judged.step):
+                matcher.send(message, number)
+            narration.steps.append(told)
+            states[judged.server] = told.state
+        return narration
+
+    def _step(self, judged: ValidatedStep, lane: int, before: ShownState | None) -> NarratedStep:
+        step = judged.step
+        text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
+        told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
+        told.notes = [Note("", f"This step deviates from {each.rule}", each.reason) for each in judged.deviations]
+        if isinstance(step, EtcdEvent):  # etcd records parts of steps, so its own names say more than a sentence
+            told.is_key = step.name in ("BecomeLeader", "Commit")
+            told.badge = step.state.term if step.name == "BecomeLeader" else None
+            return told
+        if before and step.event == "start":
+            told.kind = "crash"
+            told.text = "restarts"
+        members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
+        if step.event == "propose" and members:
+            told.text = f"changes the membership to {members[-1]}"
+        add_sentence(told, before or NEW_SERVER, step)
+        return told
+
+    def _state_after(self, judged: ValidatedStep) -> ShownState:
+        step = judged.step
+        if isinstance(step, EtcdEvent):
+            role = ROLES[step.role]
+            vote = "" if step.state.vote == NO_VOTE else step.state.vote
+            last = step.log
+        else:
+            role = step.state.role
+            vote = step.state.vote or ""
+            last = step.state.last
+        offset = max(0, last - MAX_ENTRIES)
+        log = []
+        for index in range(offset + 1, last + 1):
+            entry = judged.log.entry(index)
+            key = (index, entry.term)
+            command = self._own_commands[judged.server].get(key, self._commands.get(key, ""))
+            if entry.change:
+                command = str(entry.change) if isinstance(entry.change, trace.TraceConfiguration) else "change"
+            log.append(ShownEntry(entry.term, command))
+        return ShownState(role, step.state.term, vote, tuple(log), offset, step.state.commit)
+
+
+def commands_in(step: RecordedStep) -> dict[tuple[int, int], str]:
+    """Return the commands that a step stores, by their indexes and terms."""
+    if isinstance(step, EtcdEvent) or step.log is None:
+        return {}
+    entries = enumerate(step.log.entries, step.log.keep + 1)
+    return {(index, entry.term): (entry.data or "")[:MAX_COMMAND_LENGTH] for index, entry in entries}
+
+
+def received_in(step: RecordedStep) -> RecordedMessage | None:
+    if isinstance(step, EtcdEvent):
+        return None if step.name.startswith("Send") else step.msg
+    return step.message
+
+
+def sent_in(step: RecordedStep) -> Sequence[RecordedMessage]:
+    if isinstance(step, EtcdEvent):
+        return [step.msg] if step.msg and step.name.startswith("Send") else []
+    return step.sends
+
+
+def add_violation(narration: Narration, rule: str, reason: str) -> None:
+    """Mark the last step as the one that breaks a rule."""
+    breaks = f"neglects the duty {rule}" if rule in DUTIES else f"breaks {rule}"
+    narration.title = f"Step {narration.skipped + len(narration.steps)} {breaks}"
+    if narration.steps:
+        step = narration.steps[-1]
+        subject = f"server {narration.lanes[step.lane]}" if rule in DUTIES else "it"
+        predicate = reason.removeprefix(subject) if reason.startswith(f"{subject} ") else f": {reason}"
+        narration.explanation = f"Server {narration.lanes[step.lane]}{predicate}."
+        others = [note for note in step.notes if note.text != reason]
+        step.notes = [Note(rule, f"This step {breaks}", reason, [Place(step.lane)]), *others]
+
+
+def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Narration:
+    """Judge a trace; narrate its steps up to the rejected one, or up to `end`. Raises UsageError and FormatError."""
+    window = TraceWindow(end)
+
+    def observe(validator: TraceValidator | EtcdTraceValidator, line: str) -> None:
+        window.add(validator, DECODER.decode(line).event if format == "etcd" else STEP.decode(line))
+
+    judgement = judge_trace(path, format, observe=observe)
+    narration = window.narration(VERDICTS[judgement.verdict], str(judgement))
+    skipped = narration.skipped
+    if skipped:
+        narration.remarks.append(
+            f"Not shown: the steps before step {skipped + 1:,}. To see them, pass an earlier step number to --at."
+        )
+    if judgement.violation and skipped + len(narration.steps) > judgement.checked:
+        add_violation(narration, judgement.violation.rule, judgement.violation.reason)
+    return narration

@@ -1,0 +1,180 @@
+"""Render a findings report as text for the terminal."""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from textwrap import shorten
+
+from raftproof.common.report.wrapping import text_columns, wrapped
+from raftproof.common.wording import counted, join_lines
+from raftproof.judging.findings.judgement import REST_OF_THE_SUITE
+from raftproof.judging.findings.symptoms import VIOLATIONS
+from raftproof.judging.report.content import (
+    PAGE_NAME,
+    CoverageSection,
+    FindingsReport,
+    ReportRow,
+    ShownFinding,
+    ShownReproduction,
+)
+from raftproof.judging.report.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
+from raftproof.narration.steps_text import server_lines, story_lines
+
+INDENT = "   "
+
+FULL_STEPS = 60
+BRIEF_STEPS = 34
+MIN_BRIEF_STEPS = 18
+"""How many steps of a long story are shown. In a brief report, each further finding takes the room of two steps."""
+
+BRIEF_VARIANTS = 2
+BRIEF_TRACEBACK_LINES = 12
+
+MIN_TEXT_COLUMNS = 28
+"""A label that would leave less room than this for the text of its row gets a line of its own."""
+
+
+def report_text(report: FindingsReport, directory: Path | None = None, is_brief: bool = False) -> str:
+    """Return the verdict, the findings, and what was tested. `directory` is the target of --save.
+
+    A brief report lists the findings, tells the story of the first, and only summarizes what was tested. Every report
+    but a brief "accept" may be longer than the screen, so it ends with the verdict again.
+    """
+    judgement = report.judgement
+    columns = text_columns()
+    if is_brief and len(minor := judgement.minor_gaps.intersection(judgement.gaps)) > 1:
+        major = [gap for gap in judgement.gaps if gap not in minor]
+        judgement = replace(judgement, gaps=(*major, f"this report lists {'further ' if major else ''}gaps"))
+    blocks = [verdict_lines(judgement)]
+    blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
+    blocks.append(list(list_lines(report)) if len(report.findings) > 1 else [])
+    if is_brief:
+        steps = max(MIN_BRIEF_STEPS, BRIEF_STEPS - 2 * len(report.findings[1:]))
+        blocks += [list(finding_lines(finding, columns, steps)) for finding in report.findings[:1]]
+    else:
+        for finding in report.findings:
+            blocks.append(list(finding_lines(finding, columns)))
+            blocks += [list(story_block(name, variant, [], columns)) for name, variant in finding.variants]
+    blocks += [list(note_lines(section, columns, is_brief)) for section in report.notes]
+    is_rejection = is_brief and judgement.verdict == "reject"
+    if report.self_check and not is_rejection:
+        blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
+    if is_rejection:
+        blocks.append(list(rejection_lines(report)))
+    elif is_brief:
+        blocks.append(list(overview_lines(report)))
+    else:
+        blocks += [*coverage_blocks(report, columns), list(list_lines(report))]
+    if is_brief and judgement.is_accepted:
+        blocks = [blocks[0], [line for block in blocks[1:] for line in block] + list(next_steps(report, directory))]
+    else:
+        blocks.append([*verdict_lines(judgement), *next_steps(report, directory)])
+    return "\n\n".join(join_lines(block) for block in blocks if block)
+
+
+def stories_text(report: FindingsReport) -> str:
+    """Return the story of each finding, and any doubts about the adapter, without advice for the command line."""
+    columns = text_columns()
+    blocks = [list(finding_lines(finding, columns, BRIEF_STEPS)) for finding in report.findings]
+    if report.self_check and report.self_check[1]:
+        blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
+    return "\n\n".join(map(join_lines, blocks))
+
+
+def list_lines(report: FindingsReport) -> Iterator[str]:
+    if report.findings:
+        yield "Findings, the most severe first:"
+    for finding in report.findings:
+        # Without a cause, only the symptom connects the variants, so they may be other bugs.
+        may_differ = finding.variants and finding.kind in ("panic", "standstill")
+        variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
+        yield from wrapped(f"{finding.main.title} ({finding.main.outline}{variants})", f"{finding.number:3}. ")
+
+
+def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterator[str]:
+    """Yield a section. In a brief report, each row is cut to one line."""
+    yield f"{section.title}:"
+    width = max(len(row.label) for row in section.facts)
+    room = max(MIN_TEXT_COLUMNS, columns - len(INDENT) - width - 2)
+    cut = [ReportRow(label, shorten(text.partition("\n")[0], room, placeholder="...")) for label, text in section.facts]
+    yield from row_lines(cut if is_brief else section.facts, columns)
+    yield from wrapped(section.remark, INDENT, columns=columns) if section.remark else ()
+
+
+def rejection_lines(report: FindingsReport) -> Iterator[str]:
+    """What was not tested matters little once the library is rejected. But a faulty adapter might be the reason."""
+    if report.self_check and report.self_check[1]:
+        yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")
+    for name, reason in report.judgement.skipped:
+        if name == REST_OF_THE_SUITE:
+            yield from hanging_lines(f"The suite has ended early ({reason}), so there may be more findings.")
+    has_more = len(report.findings) > 1 or any(finding.variants for finding in report.findings)
+    yield "For all stories, and for what was tested, add --verbose." if has_more else VERBOSE_HINT
+
+
+def overview_lines(report: FindingsReport) -> Iterator[str]:
+    assumptions = report.judgement.assumptions
+    for text in [*report.overview, f"Assuming: {'; '.join(assumptions)}." if assumptions else ""]:
+        for line in text.split("\n"):
+            yield from hanging_lines(line)
+    yield VERBOSE_HINT
+
+
+def coverage_blocks(report: FindingsReport, columns: int) -> Iterator[list[str]]:
+    for section in report.sections:
+        yield [f"{section.title}:", *row_lines(section.facts, columns), *wrapped(section.remark, INDENT)]
+    judgement = report.judgement
+    if judgement.assumptions:
+        yield wrapped(f"Checked against {judgement.against}. Assuming: {'; '.join(judgement.assumptions)}.")
+
+
+def row_lines(rows: Sequence[ReportRow], columns: int) -> Iterator[str]:
+    max_width = columns - len(INDENT) - 2 - MIN_TEXT_COLUMNS
+    width = min(max_width, max((len(label) for label, _ in rows), default=0))
+    for label, text in rows:
+        if len(label) > width:
+            yield from wrapped(label, INDENT, columns=columns)
+        prefix = f"{INDENT}{label if len(label) <= width else '':{width}}  " if width else f"{INDENT}- "
+        first, *others = text.split("\n")
+        yield from wrapped(first, prefix, columns=columns)
+        for line in others:  # keep the indentation and the numbers of a list
+            start = re.match(r" *(\d+\. )?", line)
+            assert start
+            yield from wrapped(line[start.end() :], INDENT * 2 + start[0], columns=columns)
+
+
+def finding_lines(finding: ShownFinding, columns: int, brief_steps: int | None = None) -> Iterator[str]:
+    """Yield a finding with its story. With `brief_steps`, the story has about that many steps, and fewer details."""
+    variants = [ReportRow(f"also {name}", variant.summary) for name, variant in finding.variants]
+    if brief_steps is not None and len(variants) > BRIEF_VARIANTS:
+        variants[BRIEF_VARIANTS - 1 :] = [ReportRow("also", f"{len(variants) - BRIEF_VARIANTS + 1} more variants")]
+    return story_block(str(finding.number), finding.main, variants, columns, brief_steps)
+
+
+def story_block(
+    name: str, shown: ShownReproduction, variants: Sequence[ReportRow], columns: int, brief_steps: int | None = None
+) -> Iterator[str]:
+    is_brief = brief_steps is not None
+    yield from wrapped(shown.title, name and f"{name}. ", columns=columns)
+    yield from wrapped(shown.reason, INDENT, columns=columns)
+    yield from row_lines([*shown.rows, *variants], columns)
+    if shown.narration:
+        yield from story_lines(shown.narration, brief_steps or FULL_STEPS, columns, is_brief)
+    if shown.traceback:  # unwrapped, so that a terminal can open the files
+        yield f"{INDENT}Traceback (most recent call last):"
+        yield from (f"{INDENT}  {line}" for line in shown.traceback[-BRIEF_TRACEBACK_LINES if is_brief else 0 :])
+    elif shown.narration and shown.found.symptom.kind in VIOLATIONS:
+        yield from (f"  {line}" for line in server_lines(shown.narration, columns=columns - 2))
+    if shown.command:  # on one line, to be copied
+        yield f"{INDENT}To repeat it: {shown.command}"
+
+
+def next_steps(report: FindingsReport, directory: Path | None) -> Iterator[str]:
+    first = report.findings[0].main if report.findings else None
+    if directory is not None:
+        yield f"To see the report: open {directory / PAGE_NAME}"
+    if first and first.saved and directory is not None:
+        yield f"To repeat finding 1: {report.replay_command(directory / first.file_name('1'))}"
+    elif first and first.saved:
+        yield "To step through the findings in a browser, and to replay them, add --save DIR."

@@ -1,0 +1,132 @@
+"""Build a findings report from the result of the threads judge."""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from raftproof.common.report.junit import JunitCase
+from raftproof.common.wording import counted, listed, name_the_server
+from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.symptoms import REPLAY
+from raftproof.judging.report.content import (
+    CoverageSection,
+    FindingsReport,
+    ReportRow,
+    ShownReproduction,
+    describe_cluster_sizes,
+    left_out_sections,
+    not_covered_summary,
+    shown_findings,
+    statistics_remark,
+)
+from raftproof.judging.report.narrators.threads import TimelineNarrator
+from raftproof.judging.threads.reproductions import FEATURES, RunReproduction
+from raftproof.judging.threads.verdict import ThreadsJudgement
+from raftspec.properties import CATALOGUE
+
+
+def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: bool) -> FindingsReport:
+    """`command` is the command line without options. For a lab, each finding says whether the course could show it."""
+    rows = [ReportRow(part, counted(runs, "run")) for part, runs in judgement.sampled.items()]
+    virtual_time = f"{judgement.simulated_seconds:,.0f} s of virtual time"
+    extent = f"{virtual_time}; {judgement.repeated_runs:,} runs were repeated to check that they are reproducible."
+    overview = not_covered_summary(judgement)
+    if judgement.cluster_sizes:
+        scope = f"{counted(judgement.checked, 'run')} with {describe_cluster_sizes(judgement)}"
+        overview.insert(0, f"Sampled: {scope}, {virtual_time}. {statistics_remark(judgement)}")
+    sampled = [CoverageSection("Sampled", rows, f"{extent} {statistics_remark(judgement)}")] if rows else []
+    return FindingsReport(
+        judgement,
+        command,
+        findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement, is_lab=is_lab)),
+        sections=[*sampled, *left_out_sections(judgement)],
+        overview=overview,
+        checks=[JunitCase("sampled", part) for part in judgement.sampled if not judgement.findings],
+        details={
+            "sampled": [{"name": part, "runs": runs} for part, runs in judgement.sampled.items()],
+            "simulated_seconds": round(judgement.simulated_seconds),
+            "repeated_runs": judgement.repeated_runs,
+        },
+    )
+
+
+def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_lab: bool) -> ShownReproduction:
+    narrator = TimelineNarrator(found)
+    narration = narrator.narration
+    guards = [{"guard": each.guard, "step": narrator.numbers[number]} for number, each in found.causes]
+    title = title_of(found)
+    size = counted(len(narration.steps), "step")
+    rows = [*cause_rows(found, narrator), *circumstance_rows(found, is_lab), *origin_rows(found, judgement)]
+    return ShownReproduction(
+        found,
+        title=title,
+        reason=found.found.reason,
+        summary=f"{title}{(found.needs and f', with {listed(found.needs)}') or ''} ({size})",
+        size=size,
+        rows=[*rows, *(advice_rows(found, judgement) if is_lab else ())],
+        narration=narration,
+        saved=found.saved,
+        details={
+            "causes": guards if found.symptom.kind == "safety" else [],
+            "deviations": guards,
+            "found_by": found.found_by,
+            "schedule": found.schedule,
+            **({"course_faults_suffice": not found.harsh_needs} if is_lab else {}),
+        },
+    )
+
+
+def title_of(found: RunReproduction) -> str:
+    symptom = found.symptom
+    if symptom.kind == "panic":
+        return f"a server fails at {found.found.place}" if found.found.place else "a server fails"
+    return (
+        f"liveness violation: {symptom.detail}"
+        if symptom.kind == "standstill"
+        else Finding(found).title + (symptom.detail and f": {symptom.detail}")
+    )
+
+
+def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[ReportRow]:
+    is_safety = found.symptom.kind == "safety"
+    if is_safety:
+        yield ReportRow("rule", CATALOGUE[found.symptom.rule].description)
+    for number, deviation in found.causes:
+        moment = found.timeline[number - 1]
+        # A change of the state is seen only at the end of its critical section.
+        place = moment.place and f", {'in the code leading up to' if moment.input else 'at'} {moment.place}"
+        where = f"in step {narrator.numbers[number]}{place}"
+        reason = name_the_server(deviation.first.reason)
+        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}: {reason}. This happens {where}.")
+    if is_safety and not found.causes:
+        yield ReportRow("cause", "unknown: the violation could not be traced to a single step")
+    for event in found.events:
+        if event.kind == "unreadable":
+            yield ReportRow("state", f"unknown, so each log shows only the applied commands: {event.text}")
+
+
+def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRow]:
+    if found.needs:
+        yield ReportRow("involves", listed(found.needs))
+    if is_lab and found.harsh_needs:
+        yield ReportRow("course", f"this run has {listed(found.harsh_needs)}, which the course's tests never inject")
+    elif is_lab:
+        yield ReportRow(
+            "course", "the course's tests may also hit this bug, since they inject the same kinds of faults"
+        )
+    yield ReportRow("cluster", counted(found.schedule.servers, "server"))
+
+
+def origin_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
+    if found.found_by == REPLAY:
+        return
+    share = f"{judgement.occurrences[found.symptom]:,} of {counted(judgement.checked, 'run')} failed this way"
+    yield ReportRow("found by", f"{found.found_by}; {share}{'' if found.original_size else '; not shrunk'}")
+
+
+def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
+    """Most solutions are judged before they are complete."""
+    seen = judgement.statistics
+    if seen.get("elections") and not seen.get("commits"):
+        yield ReportRow("advice", "no run has applied a command; if you have done only the elections, use --part A")
+    elif seen.get("commits") and not seen.get("commits found on disks") and FEATURES["crash"] in found.needs:
+        yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, use --part B")

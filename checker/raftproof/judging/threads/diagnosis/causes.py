@@ -1,0 +1,39 @@
+"""Chooses which diagnoses to try for each violated property."""
+
+from collections.abc import Callable, Iterator
+
+from raftproof.judging.threads.diagnosis import applies, commits, elections
+from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
+from raftproof.judging.threads.diagnosis.specification import relevant_deviations
+from raftspec import properties
+
+Diagnosis = Callable[[RunEvidence], Iterator[RunCause]]
+
+STATE_MACHINE_RULES: dict[str, list[Diagnosis]] = {
+    properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name: [applies.explain_order],
+    properties.SNAPSHOTS_ONLY_ADVANCE.name: [applies.explain_old_snapshot],
+    properties.SNAPSHOTS_MATCH_THEIR_ENTRIES.name: [applies.explain_snapshot_data],
+}
+
+DIAGNOSES: dict[str, list[Diagnosis]] = {
+    **STATE_MACHINE_RULES,
+    properties.ONE_VOTE_PER_TERM.name: [elections.explain_votes, relevant_deviations],
+    properties.ELECTION_SAFETY.name: [elections.explain_leaders, elections.explain_votes, relevant_deviations],
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name: [commits.explain_commit, relevant_deviations],
+    properties.STATE_MACHINE_SAFETY.name: [
+        commits.explain_command,
+        commits.explain_append,
+        relevant_deviations,
+        commits.explain_commit,
+    ],
+    properties.LOG_MATCHING.name: [commits.explain_index, commits.explain_append, relevant_deviations],
+    properties.DOES_AS_REQUESTED.name: [commits.explain_index, commits.explain_command, relevant_deviations],
+    properties.NO_DISRUPTIVE_ELECTION.name: [],
+}
+"""The most specific diagnosis comes first."""
+
+
+def find_cause(run: RunEvidence) -> RunCause | None:
+    """Return the cause of a safety violation, or the first unsafe deviation before a panic or a standstill."""
+    diagnoses = DIAGNOSES.get(run.violation.symptom.rule, [relevant_deviations])
+    return next((cause for diagnose in diagnoses for cause in diagnose(run)), None)

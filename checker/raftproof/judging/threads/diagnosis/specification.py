@@ -1,0 +1,120 @@
+"""Finds the steps of a run that the specification forbids and that are relevant to the violation."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from raftproof.judging.findings.causes import LAYER_OF_PROPERTY, ProofLayer, layer_of
+from raftproof.judging.judgement import Deviation
+from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
+from raftproof.judging.threads.events import NOBODY, server_name
+from raftproof.judging.threads.moments import ServerMoment
+from raftproof.judging.trace.validator import TraceValidator
+from raftproof.oracle import steps as trace
+from raftproof.oracle.errors import InconclusiveError, MalformedStepError
+
+EXPLANATIONS = {
+    "commit-of-old-terms": "it commits an entry of an earlier term by counting replicas (Figure 8)",
+    "commit-without-a-quorum": "it commits an entry that no majority has acknowledged in its term",
+    "lead-without-a-quorum": "it leads without the votes of a majority in this term",
+    "no-up-to-date-check": "it votes for a candidate whose log is behind its own",
+    "no-previous-entry-check": "it accepts a request although its log lacks the entry before the new ones",
+    "append-entries-from-anyone": "it acts as the leader of a term that it has not won",
+    "refuse-and-delete-more": "it refuses a request, and deletes entries before the conflicting one",
+    "wrong-log-after-entries": "it must store the request's entries, and truncate its log only at the first conflict",
+    "log-changes-without-entries": "its log changes without a request from the leader, although it is not leading",
+    "vote-changes-without-a-request": "its vote changes without a new term or a vote request",
+    "HandleAppendEntries.commit-index": "a request may only raise the commit index, at most to its last entry",
+    "AdvanceCommitIndex.commit-index": "its commit index changes without confirmation from a majority or the leader",
+    "UpdateTerm.term": "its term goes back",
+    "Restart.term": "the restart changes its term",
+    "Restart.vote": "the restart changes its vote",
+    "Restart.log": "the restart changes its log",
+}
+"""The common guards, in words that need no knowledge of the specification."""
+
+ABOUT_ELECTIONS = ("lead-without-a-quorum", "lead-without-candidacy", "no-up-to-date-check", "show-another-log")
+ABOUT_REQUESTS = ("append-entries-from-anyone", "send-other-entries", "send-another-previous-term")
+
+
+def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
+    """Yield the unsafe deviations on which the violation can depend, the earliest first."""
+    layer = LAYER_OF_PROPERTY.get(run.violation.symptom.rule, ProofLayer.COMMITS)
+    event = run.events[run.violation.position]
+    won = {(moment.server, moment.after.term) for moment in run.moments if moment.after.role == "leader"}
+    for moment, deviation in unsafe_deviations(run) if run.is_readable else ():
+        if run.violation.symptom.kind != "safety":
+            is_relevant = True
+        elif layer == ProofLayer.ELECTIONS:
+            is_relevant = event.term in (moment.before.term, moment.after.term)
+        elif deviation.guard.endswith(".term"):
+            # A forgotten term does harm if the server then stores the entry in an older term.
+            older = [
+                step for step in run.history(moment.server, moment.position) if step.after.term < moment.before.term
+            ]
+            is_relevant = any(changes_entry(step, event.index) for step in older)
+        elif deviation.guard in ABOUT_REQUESTS:
+            receivers = [step for step in run.moments if step.message in moment.sends]
+            is_relevant = any(changes_entry(step, event.index) for step in receivers)
+        elif deviation.guard in ABOUT_ELECTIONS:
+            is_relevant = (moment.after.vote, moment.after.term) in won or moment.after.role == "leader"
+        else:
+            is_relevant = concerns_entry(moment, deviation.guard, event.index)
+        if is_relevant and layer_of(deviation) <= layer:
+            yield RunCause(moment, deviation.guard, EXPLANATIONS.get(deviation.guard, deviation.first.reason))
+
+
+def changes_entry(moment: ServerMoment, index: int) -> bool:
+    return moment.before.command_at(index) != moment.after.command_at(index)
+
+
+def concerns_entry(moment: ServerMoment, guard: str, index: int) -> bool:
+    """Return whether the faulty part of a step commits, changes or acknowledges the entry at an index."""
+    before, after = moment.before, moment.after
+    if "vote" in guard.lower():
+        return False  # a forgotten vote does harm only through two leaders, which would have ended the run
+    if "commit" in guard:
+        return before.commit < index <= after.commit
+    is_acknowledged = any(
+        isinstance(sent, trace.AppendEntriesResponse) and sent.index >= index for sent in moment.sends
+    )
+    follows_snapshot = before.offset < after.offset < index <= len(after.log)
+    return is_acknowledged or follows_snapshot or changes_entry(moment, index)
+
+
+def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerMoment, Deviation]]:
+    """Yield the deviations from guards that the proof needs, up to the first state that violates a property."""
+    names = tuple(map(server_name, range(run.servers)))
+    validator = TraceValidator(trace.TraceHeader(trace.FORMAT, names))
+    for name in names:
+        validator.step(trace.TraceStep(name, "start", trace.TraceState(0, None, "follower", 0, 0)))
+    with suppress(InconclusiveError, MalformedStepError):
+        for moment in (moment for moment in run.moments if moment.input):
+            before, after = moment.before, moment.after
+            is_changed = (
+                before.log != after.log or before.commit != after.commit or after.vote not in (before.vote, NOBODY)
+            )
+            is_unknown_request = isinstance(moment.message, trace.Other) and moment.event.kind != "return"
+            if is_changed and (is_unknown_request or (moment.is_guessed and not moment.message)):
+                return  # from here on, this library is not understood
+            violation = validator.step(without_other_messages(moment))
+            unsafe = [deviation for deviation in validator.step_deviations if deviation.is_unsafe]
+            if violation and not unsafe and violation.rule != run.violation.symptom.rule:
+                unsafe = [Deviation(violation, violation.rule, is_unsafe=True)]
+            if not moment.is_guessed and moment.event.time > 0:  # a new server may start in any term
+                yield from ((moment, deviation) for deviation in unsafe)
+            if violation:
+                return
+
+
+def without_other_messages(moment: ServerMoment) -> trace.TraceStep:
+    """Return a step without the messages on which safety does not depend. Their terms still count."""
+
+    def matters(message: trace.Message) -> bool:
+        return not isinstance(message, (trace.Other, trace.PreVote, trace.PreVoteResponse))
+
+    step = moment.as_step()
+    if step.message and not matters(step.message):
+        step = replace(step, event="other", message=None)
+    return replace(step, sends=tuple(filter(matters, step.sends)))

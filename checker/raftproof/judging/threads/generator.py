@@ -1,0 +1,233 @@
+"""Generates a schedule from each seed: mostly random rounds, and sometimes a classic schedule with random details.
+
+Faults are targeted. A round cuts off or crashes a leader just after its election or a commit, and holds messages back
+until after later elections. Each run enables only some kinds of faults (swarm testing; Groce et al., 2012).
+"""
+
+from collections.abc import Callable, Collection
+from random import Random
+from typing import Literal, NamedTuple, get_args
+
+from msgspec.structs import replace
+
+from raftproof.judging.threads.schedules import (
+    MILLISECOND,
+    NO_RATES,
+    RECOVERY_TIME,
+    SECOND,
+    THE_LEADER,
+    FaultSchedule,
+    Rates,
+    ScheduleStep,
+    Verb,
+)
+
+Ingredient = Literal["writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers"]
+INGREDIENTS: tuple[Ingredient, ...] = get_args(Ingredient)
+"""The parts of schedules that can be left out. Partitions, lost messages and replies up to 2 s late cannot."""
+
+HARSH: frozenset[Ingredient] = frozenset(["pauses", "late-requests", "held-replies"])
+"""Raft must survive these, but usual tests do not inject them. Some runs go without, to find a milder schedule."""
+
+USUAL_TIMEOUT = 100 * MILLISECOND
+LONG_TIMEOUT = 7 * SECOND
+
+RANDOM_ROUNDS = "random rounds"
+
+
+class GeneratedSchedule(NamedTuple):
+    """A schedule, and the name of its part of the suite."""
+
+    part: str
+    schedule: FaultSchedule
+
+
+def schedule_for(seed: int, ingredients: Collection[Ingredient], servers: int | None = None) -> GeneratedSchedule:
+    random = Random(seed)
+    allowed = set(ingredients) - (HARSH if random.random() < 0.3 else set())
+    scripts = [each for each in SCRIPTS if each.needs <= allowed and servers in (None, each.servers)]
+    if scripts and random.random() < 0.05 * len(scripts):
+        script = random.choice(scripts)
+        writer = ScheduleWriter(random, script.servers, allowed)
+        writer.rates = writer.rates if random.random() < 0.3 else replace(NO_RATES, snapshot=writer.rates.snapshot)
+        script.write(writer)
+        return GeneratedSchedule(script.name, writer.finished(seed))
+    writer = ScheduleWriter(random, servers or random.choice([3, 3, 3, 3, 3, 5, 5, 5, 4]), allowed)
+    for _ in range(random.choice([2, 3, 5, 8, 12])):
+        writer.add_round()
+    return GeneratedSchedule(RANDOM_ROUNDS, writer.finished(seed))
+
+
+def recovery(id: int, needs_commit: bool) -> ScheduleStep:
+    return ScheduleStep(id, "recover", USUAL_TIMEOUT, count=int(needs_commit), duration=RECOVERY_TIME)
+
+
+def random_rates(random: Random, allowed: Collection[Ingredient]) -> Rates:
+    def rate(ingredient: Ingredient, *choices: float) -> float:
+        return random.choice(choices) if ingredient in allowed else 0
+
+    return Rates(
+        lose=random.choice([0, 0, 0, 0.05, 0.2]),
+        delay_reply=random.choice([0, 0, 0.05, 0.2, 0.5]),
+        delay_request=rate("late-requests", 0, 0, 0.05, 0.3),
+        hold=rate("held-replies", 0, 0, 0.3, 0.9),
+        pause=rate("pauses", 0, 0.1, 0.4, 0.8),
+        crash=rate("crashes", 0, 0, 0, 0.03, 0.2),
+        snapshot=rate("snapshots", 0, 0, 0.1, 0.4, 1),
+        functions=random.choice([0.1, 0.25, 0.5]),
+    )
+
+
+class ScheduleWriter:
+    """Collects the steps of one schedule."""
+
+    def __init__(self, random: Random, servers: int, allowed: Collection[Ingredient]) -> None:
+        self.random = random
+        self.servers = servers
+        self.rates = random_rates(random, allowed)
+        self._allowed = allowed
+        self._timeout = random.choice([10 * MILLISECOND, USUAL_TIMEOUT, USUAL_TIMEOUT, SECOND, LONG_TIMEOUT])
+        self._crash_rate = random.choice([0, 0.2, 0.5]) if "crashes" in allowed else 0
+        self._transfer_rate = random.choice([0, 0.5]) if "transfers" in allowed else 0
+        self._steps: list[ScheduleStep] = []
+
+    def add(self, do: Verb, *servers: int, count: int = 0, duration: int = 0, rates: Rates | None = None) -> None:
+        if do not in ("write", "await_commit") or "writes" in self._allowed:
+            id = len(self._steps) + 1
+            self._steps.append(ScheduleStep(id, do, self._timeout, servers, count, duration, rates or self.rates))
+
+    def duration(self, shortest: int, longest: int) -> int:
+        """Return a duration that is uniform on a logarithmic scale."""
+        return int(shortest * (longest / shortest) ** self.random.random())
+
+    def some_servers(self, count: int) -> list[int]:
+        return self.random.sample(range(self.servers), count)
+
+    def add_round(self) -> None:
+        """Change the leader, let it write to some servers, and end at a moment at which the next change hurts."""
+        random = self.random
+        self._change_leader()
+        if random.random() < 0.7:
+            self.add("partition", *self._random_side())
+        self._maybe_crash()
+        if count := random.choice([0, 1, 1, 1, 2, 3, 8]):
+            self.add("write", count=count, duration=random.choice([0, self.duration(100, 50 * MILLISECOND)]))
+        if random.random() < self._transfer_rate:
+            self.add("transfer", *self.some_servers(1))
+        if random.random() < 0.4:
+            self.add("release")
+        if random.random() < 0.5:
+            self.add("await_commit", duration=300 * MILLISECOND)
+        else:
+            self.add("sleep", duration=self.duration(MILLISECOND, 700 * MILLISECOND))
+        self._maybe_crash()
+
+    def _change_leader(self) -> None:
+        way = self.random.random()
+        if way < 0.35:
+            self.add("elect", *self.some_servers(1))
+        elif way < 0.75 or not self._steps:
+            self.add("partition", THE_LEADER)
+            self.add("await_leader", duration=3 * SECOND)
+
+    def _random_side(self) -> list[int]:
+        minority = (self.servers - 1) // 2
+        one, others = self.some_servers(1), self.some_servers(max(0, minority - 1))
+        halves = self.some_servers(self.servers // 2)
+        return self.random.choice([[], [], [THE_LEADER], [THE_LEADER, *others], [THE_LEADER, *one], one, halves])
+
+    def _maybe_crash(self) -> None:
+        if self.random.random() < self._crash_rate:
+            victims = self.random.choice([[THE_LEADER], self.some_servers(1), self.some_servers(self.servers)])
+            self.add("crash", *victims, duration=self.duration(MILLISECOND, SECOND))
+
+    def finished(self, seed: int) -> FaultSchedule:
+        """End with recoveries: perhaps without a minority, with all servers, and perhaps after a crash of all."""
+        minority = (self.servers - 1) // 2
+        if minority and self.random.random() < 0.3:
+            self._recover(*self.some_servers(minority))
+        self._recover()
+        if self._crash_rate and self.random.random() < 0.5:
+            self.add("crash", *range(self.servers), duration=MILLISECOND, rates=NO_RATES)
+            self._recover()
+        return FaultSchedule(self.servers, seed, tuple(self._steps), ignores_disks="crashes" not in self._allowed)
+
+    def _recover(self, *down: int) -> None:
+        step = recovery(len(self._steps) + 1, "writes" in self._allowed)
+        self._steps.append(replace(step, servers=down, timeout=self._timeout))
+
+
+def figure_8(writer: ScheduleWriter) -> None:
+    """A leader replicates an entry of an earlier term to a majority; a later leader overwrites it all the same."""
+    for server in (0, 1):
+        writer.add("elect", server)
+        writer.add("partition", server)
+        writer.add("write", count=1)
+    writer.add("elect", 0)
+    writer.add("partition", 1)
+    writer.add("await_commit", duration=SECOND)
+    writer.add("elect", 1)
+
+
+def acknowledgement_of_an_earlier_term(writer: ScheduleWriter) -> None:
+    """Entries are acknowledged and overwritten. The acknowledgement arrives when their leader leads again."""
+    writer.add("elect", 0)
+    writer.add("partition", 0, 1)
+    writer.add("write", count=3)
+    writer.add("sleep", duration=300 * MILLISECOND, rates=Rates(delay_reply=1, hold=1))
+    writer.add("elect", 2)
+    writer.add("write", count=1)
+    writer.add("sleep", duration=400 * MILLISECOND)
+    writer.add("elect", 0)
+    writer.add("partition", 0, 3)
+    writer.add("write", count=1)
+    writer.add("release")
+    writer.add("await_commit", duration=SECOND)
+
+
+def vote_after_a_restart(writer: ScheduleWriter) -> None:
+    """The voters restart, and a server that has missed the election asks for their votes."""
+    writer.add("partition", 2)
+    writer.add("await_leader", duration=3 * SECOND)
+    writer.add("crash", 0, 1, duration=MILLISECOND)
+    writer.add("elect", 2)
+
+
+def follower_behind_a_snapshot(writer: ScheduleWriter) -> None:
+    """A former leader with entries of its own returns when the others have compacted their logs."""
+    random = writer.random
+    writer.add("elect", 0)
+    writer.add("partition", 0)
+    writer.add("write", count=random.choice([0, 1, 3, 6]))
+    writer.add("await_leader", duration=3 * SECOND)
+    writer.add("write", count=random.choice([1, 3, 6]), duration=random.choice([0, 20 * MILLISECOND]))
+    writer.add("sleep", duration=400 * MILLISECOND, rates=replace(writer.rates, snapshot=random.choice([0.4, 1])))
+    writer.add("partition")
+    writer.add("write", count=random.choice([0, 4, 12]), duration=writer.duration(MILLISECOND, 50 * MILLISECOND))
+    writer.add_round()
+
+
+def quiet_network(writer: ScheduleWriter) -> None:
+    """Without faults, heartbeats keep the first leader."""
+    writer.add("await_leader", duration=10 * SECOND, rates=NO_RATES)
+    writer.add("watch", duration=10 * SECOND, rates=NO_RATES)
+
+
+class ClassicSchedule(NamedTuple):
+    """A classic schedule."""
+
+    name: str
+    write: Callable[[ScheduleWriter], None]
+    servers: int
+    needs: set[Ingredient]
+
+
+SCRIPTS = (
+    ClassicSchedule("a quiet network", quiet_network, 3, set()),
+    ClassicSchedule("Figure 8", figure_8, 3, {"writes"}),
+    ClassicSchedule(
+        "an acknowledgement of an earlier term", acknowledgement_of_an_earlier_term, 5, {"writes", "held-replies"}
+    ),
+    ClassicSchedule("a vote after a restart", vote_after_a_restart, 3, {"crashes"}),
+    ClassicSchedule("a follower behind a snapshot", follower_behind_a_snapshot, 3, {"writes", "snapshots"}),
+)

@@ -1,0 +1,12 @@
+"""Judges an unchanged solution of the Raft lab of MIT 6.824 / 6.5840, from 2018 to 2026.
+
+- `api`: `judge_lab` and `replay_lab`.
+- `folder`: builds the solution for `raftproof.judging.threads`, with go/lab in place of an adapter.
+- `course`: runs the course's own tests.
+"""
+
+from raftproof.judging.threads.lab.api import judge_lab, replay_lab
+from raftproof.judging.threads.lab.course import CourseJudgement, run_course_tests
+from raftproof.judging.threads.lab.folder import build_lab
+
+__all__ = ["CourseJudgement", "build_lab", "judge_lab", "replay_lab", "run_course_tests"]

@@ -1,0 +1,202 @@
+"""Turns a violation into a reproduction: a short, replayed schedule with its timeline and its cause."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from raftproof.common.errors import FormatError
+from raftproof.common.saved_files import FileKind, read_saved
+from raftproof.judging.findings.causes import DeviatingStep
+from raftproof.judging.findings.symptoms import Symptom
+from raftproof.judging.judgement import Violation
+from raftproof.judging.threads.diagnosis.causes import find_cause
+from raftproof.judging.threads.diagnosis.evidence import RunEvidence
+from raftproof.judging.threads.events import RunEvent
+from raftproof.judging.threads.moments import MomentBuilder, ObservedState, ServerMoment
+from raftproof.judging.threads.monitor import RunViolation, violations_in
+from raftproof.judging.threads.program import Program, SimulatedRun
+from raftproof.judging.threads.schedules import MILLISECOND, RECOVERY_TIME, FaultSchedule
+from raftproof.judging.threads.shrinking import FaultShrinker
+from raftproof.judging.threads.timeline import OF_THE_NETWORK, shown_moments
+
+FORMAT = FileKind.THREADS_SCHEDULE.format
+
+USUAL_DELAYS = {"request": 27 * MILLISECOND, "reply": 2_200 * MILLISECOND}
+"""The longest delays in the network of the 6.824 / 6.5840 lab."""
+
+PAUSE = "a pause"
+LATE_REQUEST = "a late request"
+VERY_LATE_REPLY = "a reply that is more than 2.2 s late"
+EVEN_CLUSTER = "an even number of servers"
+HARSH_NEEDS = (PAUSE, LATE_REQUEST, VERY_LATE_REPLY, EVEN_CLUSTER)
+"""The circumstances that the tests of that lab do not inject."""
+
+FEATURES = {"crash": "a restart", "snapshot": "a snapshot", "transfer": "a transfer"}
+"""By the kind of event. Runs with the same symptom, but without a feature that one of them needs, show another bug."""
+
+SEEDS_FOR_A_SHORT_TIMELINE = 30
+MAX_TIMELINES = 6
+
+
+class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The file of a reproduction."""
+
+    format: str
+    rule: str
+    reason: str
+    schedule: FaultSchedule
+
+
+def read_saved_run(path: Path) -> SavedRun:
+    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    saved = read_saved(path, FileKind.THREADS_SCHEDULE, SavedRun)
+    for step in saved.schedule.steps:
+        if max(step.servers, default=0) >= saved.schedule.servers:
+            raise FormatError(
+                str(path), 0, f"step {step.id} names a server outside the cluster of {saved.schedule.servers}"
+            )
+        if step.do in ("elect", "transfer") and len(step.servers) != 1:
+            raise FormatError(str(path), 0, f"step {step.id} is {step.do!r}: expected one server")
+        is_fair = step.duration >= RECOVERY_TIME and 2 * len(step.servers) < saved.schedule.servers
+        if step.do == "recover" and not is_fair:
+            raise FormatError(str(path), 0, f"step {step.id} is 'recover': expected a live majority, and at least 30 s")
+    return saved
+
+
+@dataclass(frozen=True)
+class RunReproduction:
+    """A schedule that shows a violation each time it runs.
+
+    Attributes:
+        causes: The step to which the violation was traced, if any, with its number in `timeline`.
+        needs: The unusual circumstances of the schedule, such as "a restart".
+        events: All events up to the violation.
+        timeline: The moments that a reader needs.
+        end: The state of each server after them.
+        is_readable: Whether the servers' states could be read. If not, fewer causes can be named.
+        found_by: The part of the suite, and the seed.
+        original_size: The number of steps and faults before shrinking.
+    """
+
+    found: RunViolation
+    schedule: FaultSchedule
+    causes: tuple[DeviatingStep, ...]
+    needs: tuple[str, ...]
+    events: Sequence[RunEvent]
+    timeline: Sequence[ServerMoment]
+    end: Sequence[ObservedState]
+    is_readable: bool
+    found_by: str
+    original_size: int | None = None
+
+    is_repeated = True
+    obstacle = ""
+
+    @property
+    def symptom(self) -> Symptom:
+        return self.found.symptom
+
+    @property
+    def violation(self) -> Violation:
+        return Violation(
+            f"step {sum(each.event.kind not in OF_THE_NETWORK for each in self.timeline)}",
+            self.found_by,
+            self.symptom.rule,
+            self.found.reason,
+        )
+
+    @property
+    def unmet_goal(self) -> str:
+        return self.found.unmet_goal
+
+    @property
+    def guards(self) -> frozenset[str]:
+        return frozenset(cause.deviation.guard for cause in self.causes)
+
+    @property
+    def length(self) -> int:
+        return len(self.timeline)
+
+    @property
+    def features(self) -> frozenset[str]:
+        return frozenset(self.needs).intersection(FEATURES.values())
+
+    @property
+    def harsh_needs(self) -> list[str]:
+        return [each for each in self.needs if each in HARSH_NEEDS]
+
+    @property
+    def saved(self) -> SavedRun:
+        return SavedRun(FORMAT, self.symptom.rule, self.found.reason, self.schedule)
+
+
+def detailed_run(program: Program, schedule: FaultSchedule) -> SimulatedRun | None:
+    """Run a schedule twice, the second time with details. Return None if the runs differ."""
+    detailed = program.run(msgspec.structs.replace(schedule, is_detailed=True))
+    return detailed if program.run(schedule).repeats(detailed) else None
+
+
+def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -> RunReproduction:
+    """Explain a violation in a detailed run."""
+    events = run.events[: violation.position + 1]
+    built = MomentBuilder(events, run.schedule.servers)
+    cause = find_cause(RunEvidence(violation, run.events, built.moments, run.schedule.servers, built.is_readable))
+    timeline = shown_moments(built.moments, violation, [cause.moment] if cause else [], built.is_readable)
+    causes = (DeviatingStep(timeline.index(cause.moment) + 1, cause.deviation),) if cause else ()
+    needs = {*circumstances_in(events), *([EVEN_CLUSTER] if run.schedule.servers % 2 == 0 else [])}
+    schedule = msgspec.structs.replace(run.schedule, is_detailed=False)
+    return RunReproduction(
+        violation, schedule, causes, tuple(sorted(needs)), events, timeline, built.views, built.is_readable, found_by
+    )
+
+
+def circumstances_in(events: Sequence[RunEvent]) -> Iterator[str]:
+    delayed: dict[tuple[int, str], int] = {}
+    for event in events:
+        if event.kind in FEATURES:
+            yield FEATURES[event.kind]
+        elif event.fault and event.fault.kind == "delay":
+            delayed[event.call, event.fault.at] = event.time
+        elif event.fault and event.fault.kind in ("lose", "pause"):
+            yield PAUSE if event.fault.kind == "pause" else "a lost message"
+        leg = {"deliver": "request", "return": "reply"}.get(event.kind, "")
+        if (event.call, leg) in delayed:
+            is_usual = event.time - delayed[event.call, leg] <= USUAL_DELAYS[leg]
+            yield f"a delayed {leg}" if is_usual else LATE_REQUEST if leg == "request" else VERY_LATE_REPLY
+
+
+class Candidate(NamedTuple):
+    """A run with a symptom, before shrinking. A smaller `rank` promises a better reproduction."""
+
+    rank: tuple[int, ...]
+    symptom: Symptom
+    schedule: FaultSchedule
+    found_by: str
+    features: frozenset[str]
+
+
+def repeated(program: Program, schedule: FaultSchedule, candidate: Candidate) -> RunReproduction | None:
+    """Return the reproduction in a schedule; None if two runs of it differ, or do not show the symptom."""
+    run = detailed_run(program, schedule)
+    violation = next((each for each in violations_in(run) if each.symptom == candidate.symptom), None) if run else None
+    return reproduction_of(run, violation, candidate.found_by) if run and violation else None
+
+
+def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -> RunReproduction | None:
+    """Return the reproduction with the mildest faults and the shortest timeline; None if none repeats."""
+    shrinker = FaultShrinker(program, candidate.schedule, candidate.symptom, max_work)
+    shrinker.shrink()
+    # The smallest may be a recovery that is only slow. Then go back, in ever larger steps.
+    smaller = list(shrinker.found)
+    earlier = [smaller[-(2**power)] for power in range(len(smaller).bit_length())] + smaller[:1]
+    best = next(filter(None, (repeated(program, each, candidate) for each in earlier)), None)
+    if best and best.schedule == smaller[-1]:
+        others = shrinker.with_other_seeds(SEEDS_FOR_A_SHORT_TIMELINE, max_work // 8)
+        count = 1 if candidate.symptom.kind == "standstill" else MAX_TIMELINES  # its run is long
+        found = filter(None, (repeated(program, each, candidate) for each in islice(others, count)))
+        best = min([best, *found], key=lambda each: (len(each.harsh_needs), each.length))
+    return best and replace(best, original_size=candidate.schedule.size)

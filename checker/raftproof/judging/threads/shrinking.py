@@ -1,0 +1,157 @@
+"""Shrinks a failing schedule to a few steps and faults that still show the same symptom.
+
+A change moves all later events in time, so a smaller schedule may miss the bug by chance. Therefore the random numbers
+of each step are independent of the others, and a simpler schedule is also tried with other seeds.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from raftproof.common.delta_debugging import shrink
+from raftproof.judging.findings.budget import LimitReachedError
+from raftproof.judging.findings.symptoms import Symptom
+from raftproof.judging.threads.generator import USUAL_TIMEOUT
+from raftproof.judging.threads.monitor import violations_in
+from raftproof.judging.threads.program import Program, SimulatedRun
+from raftproof.judging.threads.schedules import (
+    MILLISECOND,
+    NO_RATES,
+    RECOVERY_TIME,
+    SECOND,
+    FaultSchedule,
+    ScheduleStep,
+    SingleFault,
+)
+
+RATES_BY_HARSHNESS = ("pause", "delay_request", "hold", "crash", "delay_reply", "lose", "snapshot")
+
+OTHER_SEEDS = 4
+"""So many are tried for each simpler schedule."""
+
+SHORT_RECOVERY = 9 * SECOND
+"""A standstill is expensive to watch. So attempts give up sooner, and their results must be confirmed."""
+
+
+def pinned(run: SimulatedRun, end: int) -> FaultSchedule:
+    """Return the schedule up to the event at a position, with a list of its faults in place of their rates."""
+    faults: dict[int, list[SingleFault]] = {}
+    current: list[SingleFault] = []
+    for event in run.events[: end + 1]:
+        if event.kind == "step":
+            current = faults.setdefault(event.index, [])
+        elif event.fault:
+            current.append(event.fault)
+    steps = [step for step in run.schedule.steps if step.id in faults]
+    return replace(run.schedule, steps=tuple(replace(s, rates=NO_RATES, faults=tuple(faults[s.id])) for s in steps))
+
+
+class FaultShrinker:
+    """Finds smaller schedules with a symptom, within a budget of work. `found` has them, the smallest last."""
+
+    def __init__(self, program: Program, schedule: FaultSchedule, symptom: Symptom, max_work: int) -> None:
+        self.found = [schedule]
+        self._program = program
+        self._symptom = symptom
+        self._work_left = max_work
+        self._current = schedule
+        self._is_pinned = False
+        """Whether the current schedule lists its faults. Until then it has their rates, and any seed may do."""
+
+    def shrink(self) -> None:
+        reserve = self._work_left // 2
+        self._work_left -= reserve
+        self._repeat(self._leave_out_kinds, self._leave_out_steps, self._simplify)
+        self._work_left += reserve
+        self._current, self._is_pinned = self.found[-1], True
+        self._repeat(self._leave_out_faults, self._leave_out_steps, self._simplify)
+
+    def with_other_seeds(self, count: int, max_work: int) -> Iterator[FaultSchedule]:
+        """Yield the smallest schedule with other seeds that show the symptom. Some have fewer failed elections."""
+        best, self._work_left = self.found[-1], max_work
+        with suppress(LimitReachedError):
+            yield from (self.found[-1] for seed in range(count) if self._try(replace(best, seed=seed)))
+
+    def _repeat(self, *passes: Callable[[], None]) -> None:
+        with suppress(LimitReachedError):
+            self._try(self._current)
+            count = 0
+            while count < len(self.found):
+                count = len(self.found)
+                for shrink_once in passes:
+                    shrink_once()
+
+    def _try(self, schedule: FaultSchedule) -> bool:
+        """Keep a schedule if it shows the symptom."""
+        if self._work_left <= 0:
+            raise LimitReachedError
+        run = self._program.run(with_recoveries(schedule, SHORT_RECOVERY))
+        self._work_left -= run.work
+        violation = next((each for each in violations_in(run) if each.symptom == self._symptom), None)
+        if violation:
+            found = with_recoveries(pinned(run, violation.position), RECOVERY_TIME)
+            self.found.append(found)
+            self._current = found if self._is_pinned else replace(schedule, steps=schedule.steps[: len(found.steps)])
+        return violation is not None
+
+    def _try_steps(self, steps: Iterable[ScheduleStep], other_seeds: int = OTHER_SEEDS) -> bool:
+        schedule = replace(self._current, steps=tuple(steps))
+        if schedule == self._current:
+            return False
+        seeds = range(schedule.seed, schedule.seed + 1 + (0 if self._is_pinned and schedule.faults else other_seeds))
+        return any(self._try(replace(schedule, seed=seed)) for seed in seeds)
+
+    def _leave_out_kinds(self) -> None:
+        for rate in RATES_BY_HARSHNESS:
+            self._try_steps(replace(step, rates=replace(step.rates, **{rate: 0})) for step in self._current.steps)
+        self._try_steps(replace(step, timeout=USUAL_TIMEOUT) for step in self._current.steps)
+
+    def _leave_out_faults(self) -> None:
+        def attempt(kept: Sequence[tuple[int, SingleFault]]) -> FaultSchedule | None:
+            steps = [replace(s, faults=tuple(fault for id, fault in kept if id == s.id)) for s in self._current.steps]
+            return self._current if self._try_steps(steps, other_seeds=0) else None
+
+        for _ in shrink(self._current, lambda found: [(s.id, each) for s in found.steps for each in s.faults], attempt):
+            pass
+
+    def _leave_out_steps(self) -> None:
+        """The last step stays, for the symptom to show in."""
+
+        def attempt(kept: Sequence[ScheduleStep]) -> FaultSchedule | None:
+            return self._current if self._try_steps([*kept, self._current.steps[-1]], other_seeds=0) else None
+
+        for _ in shrink(self._current, lambda found: found.steps[:-1], attempt):
+            pass
+
+    def _simplify(self) -> None:
+        for id in [step.id for step in reversed(self._current.steps)]:
+            while any(self._try_steps(steps) for steps in simpler_at(self._current.steps, id)):
+                pass
+
+
+def with_recoveries(schedule: FaultSchedule, duration: int) -> FaultSchedule:
+    steps = (replace(step, duration=duration) if step.do == "recover" else step for step in schedule.steps)
+    return replace(schedule, steps=tuple(steps))
+
+
+def simpler_at(steps: Sequence[ScheduleStep], id: int) -> Iterator[list[ScheduleStep]]:
+    """Yield the steps without one of them, and with simpler forms of it."""
+    for position, step in enumerate(steps):
+        if step.id == id:
+            if position < len(steps) - 1:
+                yield [*steps[:position], *steps[position + 1 :]]
+            yield from ([*steps[:position], simpler, *steps[position + 1 :]] for simpler in simpler_steps(step))
+
+
+def simpler_steps(step: ScheduleStep) -> Iterator[ScheduleStep]:
+    if step.do == "write":
+        yield from (
+            replace(step, count=count) for count in {1, step.count // 2, step.count - 1} if 0 < count < step.count
+        )
+    if step.do in ("crash", "recover") and len(step.servers) > (step.do == "crash"):
+        yield from (replace(step, servers=tuple(s for s in step.servers if s != left)) for left in step.servers)
+    for fault in step.faults:
+        if fault.kind == "pause" and fault.duration > MILLISECOND:
+            shorter = replace(fault, duration=fault.duration // 4)
+            yield replace(step, faults=tuple(shorter if each == fault else each for each in step.faults))

@@ -1,0 +1,263 @@
+"""Runs many seeds on all cores, then shrinks a run of each symptom.
+
+The budget counts work, not seconds, and the rounds do not depend on the number of workers. The result is therefore the
+same for any number of workers.
+"""
+
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import islice, takewhile
+
+from raftproof.common.tasks import Tasks
+from raftproof.common.wording import counted
+from raftproof.judging.findings.budget import SuiteProgress
+from raftproof.judging.findings.symptoms import Symptom
+from raftproof.judging.threads.generator import Ingredient, schedule_for
+from raftproof.judging.threads.monitor import RunViolation, violations_in
+from raftproof.judging.threads.program import Program, SimulatedRun
+from raftproof.judging.threads.reproductions import (
+    FEATURES,
+    USUAL_DELAYS,
+    Candidate,
+    RunReproduction,
+    repeated,
+    shrunk_reproduction,
+)
+from raftproof.judging.threads.schedules import FaultSchedule
+from raftproof.judging.threads.shrinking import SHORT_RECOVERY, pinned, with_recoveries
+
+# In points of the deterministic runtime. A core does about a million per second.
+SEARCH_WORK = 50_000_000
+SEARCH_WORK_WITH_FINDINGS = 40_000_000
+SHRINK_WORK = 6_000_000
+MIN_SHRINK_WORK = 500_000
+BATCH_WORK = 200_000
+
+BATCHES_PER_ROUND = 24
+REPEAT_EVERY = 16
+MAX_SHRUNK_SYMPTOMS = 10
+MAX_ATTEMPTS = 3
+"""So many runs with one symptom are shrunk at most."""
+SHORT_TIMELINE = 40
+"""For a longer one, another run with the same symptom is shrunk, too."""
+
+ACTIVITIES = {
+    "crash": "crashes",
+    "snapshot": "snapshots",
+    "transfer": "transfers",
+    "promise": "accepted commands",
+    "vote": "votes",
+}
+FAULT_NAMES = {"lose": "lost messages", "delay": "late messages", "pause": "pauses"}
+
+
+@dataclass(frozen=True)
+class ThreadsPlan:
+    """The options of a suite. `runs` replaces the budget."""
+
+    ingredients: frozenset[Ingredient]
+    first_seed: int = 1
+    runs: int | None = None
+    effort: float = 1.0
+    servers: int | None = None
+    fail_fast: bool = False
+    deadline: float | None = None
+    """In the seconds of time.time()."""
+    tells_indexes: bool = False
+
+    @property
+    def is_late(self) -> bool:
+        return self.deadline is not None and time.time() > self.deadline
+
+
+@dataclass
+class RunTotals:
+    """The sum of some runs."""
+
+    runs: Counter[str] = field(default_factory=Counter)
+    """By the part of the suite."""
+    statistics: Counter[str] = field(default_factory=Counter)
+    work: int = 0
+    microseconds: int = 0
+    repeated_runs: int = 0
+    candidates: list[Candidate] = field(default_factory=list)
+    cluster_sizes: set[int] = field(default_factory=set)
+    doubts: dict[int, str] = field(default_factory=dict)
+    """Why the run of a seed decides nothing."""
+
+    def add(self, other: "RunTotals") -> None:
+        self.runs += other.runs
+        self.statistics += other.statistics
+        self.work += other.work
+        self.microseconds += other.microseconds
+        self.repeated_runs += other.repeated_runs
+        self.candidates += other.candidates
+        self.cluster_sizes |= other.cluster_sizes
+        self.doubts |= other.doubts
+
+
+NOT_REPEATED = "the run is not reproducible; does the code use real time, files, sockets or the addresses of pointers?"
+VIOLATION_NOT_REPEATED = f"a property was violated, but {NOT_REPEATED}"
+
+
+def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], seeds: range) -> RunTotals:
+    """Run some seeds. A sample is repeated, and so is each run with a symptom that is not `known` from earlier ones."""
+    totals = RunTotals()
+    for seed in takewhile(lambda _: not plan.is_late, seeds):
+        part, schedule = schedule_for(seed, plan.ingredients, plan.servers)
+        # A standstill is expensive to watch, and may be frequent. Only one of a new kind is watched to its end.
+        run = program.run(with_recoveries(schedule, SHORT_RECOVERY))
+        violations = violations_in(run)
+        if any(each.symptom.kind == "standstill" and each.symptom not in known for each in violations):
+            totals.work += run.work
+            run = program.run(schedule)
+            violations = violations_in(run)
+        totals.add(RunTotals(Counter([part]), Counter(activities_in(run)), run.work, run.events[-1].time))
+        totals.cluster_sizes.add(schedule.servers)
+        symptoms = {each.symptom for each in violations}
+        if run.limit:
+            totals.doubts[seed] = run.limit
+        elif symptoms - known or (seed - plan.first_seed) % REPEAT_EVERY == 0:
+            totals.add(RunTotals(work=run.work, repeated_runs=1))
+            if not run.repeats(program.run(run.schedule)):
+                totals.doubts[seed] = VIOLATION_NOT_REPEATED if violations else NOT_REPEATED
+                continue
+        known |= symptoms
+        totals.candidates += [candidate_of(run, each, schedule, f"{part}, seed {seed}") for each in violations]
+    return totals
+
+
+def activities_in(run: SimulatedRun) -> Iterator[str]:
+    committed = 0
+    restarted = set()
+    for event in run.events:
+        if event.kind == "apply" and event.index > committed:
+            committed = event.index
+            yield "commits"
+            yield from ["commits found on disks"] if event.servers else ()
+        elif event.kind == "leadership" and event.ok:
+            yield "elections"
+        elif event.kind in ACTIVITIES:
+            yield ACTIVITIES[event.kind]
+        elif event.fault and event.fault.kind in FAULT_NAMES:
+            yield FAULT_NAMES[event.fault.kind]
+        elif event.kind == "restore" and (event.server, event.time) not in restarted:
+            yield "restored snapshots"
+        elif event.kind == "start":
+            restarted.add((event.server, event.time))
+
+
+def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSchedule, found_by: str) -> Candidate:
+    faults = pinned(run, violation.position).faults
+    is_harsh = run.schedule.servers % 2 == 0 or any(
+        each.kind == "pause" or (each.kind == "delay" and not 0 < each.duration <= USUAL_DELAYS[each.at])
+        for each in faults
+    )
+    features = frozenset(FEATURES[each.kind] for each in run.events[: violation.position] if each.kind in FEATURES)
+    return Candidate((is_harsh, schedule.servers, violation.position), violation.symptom, schedule, found_by, features)
+
+
+def shrink_work(effort: float, symptoms: int) -> int:
+    """Return the budget of a first attempt, so that shrinking all symptoms costs about as much as the search.
+
+    The further attempts for a symptom cost as much again as the first attempt.
+    """
+    share = int(SEARCH_WORK_WITH_FINDINGS * effort) // (2 * max(symptoms, 1))
+    return max(MIN_SHRINK_WORK, min(share, SHRINK_WORK))
+
+
+def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[RunReproduction]:
+    """Shrink the most promising run of a symptom, and further ones that may be shorter or show another bug."""
+    best: dict[frozenset[str], RunReproduction] = {}  # by the features that it needs
+
+    def is_promising(candidate: Candidate) -> bool:
+        return not any(needs <= candidate.features and each.length < SHORT_TIMELINE for needs, each in best.items())
+
+    # The first candidate has the mildest faults. If it stays long, the shortest runs are the best second chance.
+    ordered = [*candidates[:1], *sorted(candidates[1:], key=lambda candidate: candidate.rank[-1])]
+    for attempt, candidate in enumerate(islice(filter(is_promising, ordered), MAX_ATTEMPTS), 1):
+        if found := shrunk_reproduction(program, candidate, work // attempt):
+            rivals = (best.get(found.features, found), found)
+            best[found.features] = min(
+                rivals, key=lambda rival: (max(rival.length, SHORT_TIMELINE), len(rival.harsh_needs), rival.length)
+            )
+    return list(best.values())
+
+
+class ThreadsSuite:
+    """Runs a plan. After KeyboardInterrupt it has the results so far, and the reason in `early_end`."""
+
+    def __init__(self, program: Program, plan: ThreadsPlan, progress: Callable[[SuiteProgress], None]) -> None:
+        self.plan = plan
+        self.totals = RunTotals()
+        self.reproductions: dict[Symptom, list[RunReproduction]] = {}
+        """The list is empty if no run with the symptom has repeated."""
+        self.early_end = ""
+        self._program = program
+        self._progress = progress
+
+    def run(self, tasks: Tasks) -> None:
+        try:
+            self._search(tasks)
+            if not self.plan.is_late:
+                self._shrink(tasks)
+        except KeyboardInterrupt:
+            self.early_end = "interrupted"
+        for symptom, candidates in self.candidates().items():
+            if symptom not in self.reproductions:
+                found = (repeated(self._program, each.schedule, each) for each in candidates[:MAX_ATTEMPTS])
+                self.reproductions[symptom] = list(islice(filter(None, found), 1))
+
+    def candidates(self) -> dict[Symptom, list[Candidate]]:
+        """Return the runs with each symptom, the most promising first."""
+        found = defaultdict(list)
+        for candidate in sorted(self.totals.candidates, key=lambda each: (each.rank, each.found_by)):
+            found[candidate.symptom].append(candidate)
+        return found
+
+    def _done(self) -> float:
+        """Return the finished part of the search."""
+        if self.plan.runs is not None:
+            return self.totals.runs.total() / self.plan.runs
+        budget = SEARCH_WORK_WITH_FINDINGS if self.totals.candidates else SEARCH_WORK
+        return self.totals.work / (budget * self.plan.effort)
+
+    def _search(self, tasks: Tasks) -> None:
+        plan, totals = self.plan, self.totals
+        seed = plan.first_seed
+        end = 2**63 if plan.runs is None else seed + plan.runs
+        while self._done() < 1 and seed < end and not self.early_end:
+            runs = totals.runs.total()
+            size = max(1, BATCH_WORK * runs // totals.work) if runs else 1
+            batches = [range(first, min(first + size, end)) for first in range(seed, end, size)[:BATCHES_PER_ROUND]]
+            seed = batches[-1].stop
+            work = partial(run_batch, self._program, plan, frozenset(each.symptom for each in totals.candidates))
+            for seeds, result in tasks.completed(work, batches, tasks.width, in_new_process=False):
+                self._add(result or RunTotals(doubts={seeds.start: "its worker was lost"}))
+                if self._done() > 2:  # the runs are far more expensive than expected, as with an endless loop
+                    break
+            if plan.is_late:
+                self.early_end = "--max-seconds was reached"
+            elif plan.fail_fast and totals.candidates:
+                self.early_end = "--fail-fast"
+
+    def _add(self, result: RunTotals) -> None:
+        known = {each.symptom for each in self.totals.candidates}
+        self.totals.add(result)
+        for symptom in dict.fromkeys(each.symptom for each in result.candidates if each.symptom not in known):
+            detail = symptom.detail and f" ({symptom.detail})"
+            self._progress(SuiteProgress(f"found: {symptom.rule} is violated{detail}", is_news=True))
+        runs = counted(self.totals.runs.total(), "run")
+        self._progress(SuiteProgress(f"{min(self._done(), 1):.0%}: {runs}, {len(self.totals.candidates):,} violations"))
+
+    def _shrink(self, tasks: Tasks) -> None:
+        groups = list(self.candidates().values())[:MAX_SHRUNK_SYMPTOMS]
+        self._progress(SuiteProgress(f"shrinking {counted(len(groups), 'schedule')}"))
+        work = partial(reproduce, self._program, shrink_work(self.plan.effort, len(groups)))
+        for group, found in tasks.completed(work, groups, tasks.width, in_new_process=False):
+            if found:
+                self.reproductions[group[0].symptom] = found
+            self._progress(SuiteProgress(f"shrinking: {len(self.reproductions)} of {len(groups)} done"))

@@ -1,0 +1,130 @@
+"""The verdict of the threads judge: the findings, and how much was tested."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import get_args
+
+from raftproof.common.verdict import report_module
+from raftproof.common.wording import counted, listed_briefly
+from raftproof.judging.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
+from raftproof.judging.findings.merging import Finding, merge_findings
+from raftproof.judging.findings.symptoms import FaultClass, Symptom
+from raftproof.judging.threads.monitor import BEHIND, NO_COMMIT
+from raftproof.judging.threads.reproductions import RunReproduction
+from raftproof.judging.threads.schedules import RECOVERY_TIME, SECOND
+from raftproof.judging.threads.suite import NOT_REPEATED, SHORT_TIMELINE, VIOLATION_NOT_REPEATED, ThreadsSuite
+from raftspec import properties
+
+AGAINST = "the properties of Raft that are visible at its interface"
+
+ASSUMPTIONS = (
+    "messages may be lost, delayed and reordered, but never arrive twice",
+    f"once faults stop, a correct Raft recovers within {RECOVERY_TIME // SECOND} s of virtual time",
+)
+
+ALWAYS_LEFT_OUT = SkippedPart(
+    "data races", "goroutines are interleaved only at locks, channels and sleeps; use `go test -race`"
+)
+
+
+@dataclass(frozen=True)
+class ThreadsJudgement(SuiteJudgement[RunReproduction]):
+    """The result of `judge_threads` or `judge_lab`. Its `checked` attribute is the number of runs.
+
+    Attributes:
+        sampled: The number of runs in each part of the test suite.
+        occurrences: For each kind of failure, the number of runs that failed in that way.
+        simulated_seconds: The total virtual time of all runs.
+        repeated_runs: The number of runs that were executed twice to check that they are reproducible.
+        log: If a run was replayed, the log of all its events, together with the output of the program under test.
+    """
+
+    sampled: Mapping[str, int] = field(default_factory=dict)
+    occurrences: Mapping[Symptom, int] = field(default_factory=dict)
+    simulated_seconds: float = 0.0
+    repeated_runs: int = 0
+    log: bytes = b""
+
+    def _stories(self) -> str:
+        report = report_module("judging.report.threads").threads_report(self, command=(), is_lab=False)
+        return str(report_module("judging.report.text").stories_text(report))
+
+
+def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:
+    totals = suite.totals
+    findings = short_first(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
+    untested = [part.name for part in (*left_out, *not_observed(suite))]
+    is_unconfirmed = VIOLATION_NOT_REPEATED in totals.doubts.values() or not all(suite.reproductions.values())
+    return ThreadsJudgement(
+        subject=subject,
+        checked=totals.runs.total(),
+        unit="runs",
+        against=AGAINST,
+        assumptions=ASSUMPTIONS,
+        violation=findings[0].main.violation if findings else None,
+        open_conditions=tuple(map(str, doubts(suite))),
+        seconds=seconds,
+        gaps=(f"these runs do not cover {listed_briefly(untested, 'or')}",) if untested else (),
+        has_unconfirmed_violation=is_unconfirmed,
+        findings=findings,
+        skipped=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
+        statistics=dict(sorted(totals.statistics.items())),
+        cluster_sizes=frozenset(totals.cluster_sizes),
+        sampled=dict(sorted(totals.runs.items(), key=lambda part: (-part[1], part[0]))),
+        occurrences={symptom: len(candidates) for symptom, candidates in suite.candidates().items()},
+        simulated_seconds=totals.microseconds / SECOND,
+        repeated_runs=totals.repeated_runs,
+    )
+
+
+def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[RunReproduction], ...]:
+    """Order findings for a reader: the short ones by severity and length, then the ones that did not shrink well."""
+
+    def key(finding: Finding[RunReproduction]) -> tuple[bool, int, int]:
+        return finding.main.length > SHORT_TIMELINE, get_args(FaultClass).index(finding.kind), finding.main.length
+
+    return tuple(sorted(findings, key=key))
+
+
+def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
+    """Leave out a standstill of a majority if all servers have the same one: that says more."""
+
+    def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
+        rules = (found.symptom.rule, other.symptom.rule)
+        goals = (found.symptom.detail, other.symptom.detail)
+        is_alike = goals[0] == goals[1] or goals == (NO_COMMIT, BEHIND)
+        is_weaker = rules == (properties.AVAILABILITY.name, properties.LIVENESS.name)
+        return is_weaker and is_alike and other.features <= found.features
+
+    return (found for found in reproductions if not any(is_implied(found, other) for other in reproductions))
+
+
+def doubts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
+    """Yield the reasons why a clean run is inconclusive."""
+    if suite.early_end:
+        yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
+    for symptom, found in suite.reproductions.items():
+        if not found:
+            yield SkippedPart(f"{symptom.rule} was violated, but {NOT_REPEATED}")
+    seen = suite.totals.statistics
+    if suite.plan.tells_indexes and seen["commits"] and not seen["accepted commands"]:
+        yield SkippedPart("commands were applied, but no server ever reported accepting one")
+    seeds: dict[str, list[int]] = {}
+    for seed, reason in sorted(suite.totals.doubts.items()):
+        seeds.setdefault(reason, []).append(seed)
+    for reason, (first, *others) in seeds.items():
+        more = f" and {counted(len(others), 'other')}" if others else ""
+        yield SkippedPart(f"seed {first}{more}", reason)
+
+
+def not_observed(suite: ThreadsSuite) -> Iterator[SkippedPart]:
+    """Yield the properties that could not be checked in this library."""
+    seen = suite.totals.statistics
+    if seen["elections"] and not seen["votes"]:
+        yield SkippedPart("One Vote per Term", "no reply was recognized as a vote")
+    if seen["commits"] and "crashes" not in suite.plan.ingredients:
+        yield SkippedPart("Acknowledged Writes Are Never Lost", "it is checked only in runs with crashes")
+    elif seen["commits"] and not seen["commits found on disks"]:
+        yield SkippedPart("Acknowledged Writes Are Never Lost", "no command was recognized on a disk")
+    if "snapshots" in suite.plan.ingredients and not seen["restored snapshots"]:
+        yield SkippedPart("the transfer of snapshots", "no server restored another server's snapshot")

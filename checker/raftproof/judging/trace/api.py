@@ -1,0 +1,151 @@
+"""judge_trace: judge a trace, which is a file or a sequence of records."""
+
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import FormatError, UsageError, known_name
+from raftproof.common.lines import Lines, Record, RecordLines, open_lines
+from raftproof.common.saved_files import FileKind, explain_wrong_kind
+from raftproof.common.wording import find_name
+from raftproof.judging.judgement import JudgeInterrupt, Judgement, allowed_doubts, open_doubts
+from raftproof.judging.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
+from raftproof.judging.trace.formats import FORMATS, FormatName, detect_format
+from raftproof.judging.trace.guards import allowed_guards
+from raftproof.judging.trace.network import network_named
+from raftproof.judging.trace.validator import TraceValidator, read_header
+from raftproof.model import Network
+from raftproof.oracle.errors import InconclusiveError
+
+PROGRESS_EVERY = 1_000
+"""Number of events between two calls of the progress function."""
+
+Validator = TraceValidator | EtcdTraceValidator
+
+
+@checks_arguments
+def judge_trace(
+    source: str | Path | Iterable[Record],
+    format: FormatName | None = None,
+    network: Network | str | None = None,
+    progress: Callable[[int, float], None] | None = None,
+    *,
+    allow: str | Collection[str] = (),
+    strict: bool = False,
+    observe: Callable[[Validator, str], None] | None = None,
+) -> Judgement:
+    """Check a cluster's recorded trace against the Raft specification.
+
+    The check takes time linear in the number of events, and uses bounded memory. The trace formats are described in
+    docs/reference/traces.md.
+
+    Args:
+        source: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin. You can also pass
+            an iterable of records, which are dicts with the same content as those lines.
+        format: "raftproof" for our own format, or "etcd" for traces from etcd's raft library. By default, the format is
+            detected from the first line.
+        network: The kind of network to assume. Defaults to the kind that the trace declares, or else "duplicating",
+            which may lose, duplicate and reorder messages.
+        progress: Called regularly with the number of events checked and the elapsed seconds.
+        allow: Which deviations from the specification to tolerate. For example, "campaign-as-learner" lets a non-voter
+            start an election. docs/reference/guards.md lists the names, and explains how to tolerate a whole group.
+            For the etcd format, `allow` instead names the guesses to accept, which docs/reference/traces.md lists.
+        strict: Whether to reject the trace at its first deviation, unless `allow` tolerates that deviation. Traces in
+            the etcd format are always checked strictly.
+        observe: Called as `observe(validator, line)` after each line is checked. `validator` is the object that does
+            the checking, so you can inspect its state.
+
+    Returns:
+        A judgement with one of these verdicts:
+
+        - "accept": every step follows the specification, or is tolerated by `allow`.
+        - "deviates": a step deviates from the specification, but no safety property is violated.
+        - "reject": a safety property is violated, or a step deviates in a strict check (see `strict`).
+        - "inconclusive": the check could not be completed, or the acceptance would rest on a guess.
+
+    Raises:
+        FormatError: The file cannot be read, or a line or record is invalid.
+        UsageError: The format, the network or a name in `allow` is unknown.
+
+    Examples:
+        A server forgets its term in a crash.
+
+        >>> new = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+        >>> records = [
+        ...     {"format": "raftproof/trace/1", "servers": ["a", "b", "c"]},
+        ...     {"server": "a", "event": "start", "state": new},
+        ...     {"server": "a", "event": "timeout", "state": new | {"term": 1, "vote": "a", "role": "candidate"}},
+        ...     {"server": "a", "event": "start", "state": new},
+        ... ]
+        >>> judgement = judge_trace(records)
+        >>> judgement.verdict, judgement.violation.rule
+        ('reject', 'Terms Never Go Back')
+    """
+    format = None if format is None else known_name("format", format, FORMATS)
+    network = network_named(network)
+    allow = [allow] if isinstance(allow, str) else allow
+    allow = [find_name(name, GUESS_NAMES) or name for name in allow]
+    allowed_guards([name for name in allow if name not in GUESS_NAMES])  # report a typo before opening the file
+    started = time.monotonic()
+    violation = None
+    why = ""
+    is_interrupted = False
+    with open_trace(source) as lines:
+        validator = create_validator(lines, format, network, allow, strict)
+        try:
+            for text in lines:
+                violation = validator.line(lines, text)
+                if observe:
+                    observe(validator, text)
+                if violation is not None:
+                    break
+                if progress and lines.number % PROGRESS_EVERY == 0:
+                    progress(validator.checked, time.monotonic() - started)
+        except InconclusiveError as inconclusive:
+            why = f"{inconclusive} (line {lines.number})"
+        except KeyboardInterrupt:
+            is_interrupted = True
+            why = f"interrupted at line {lines.number:,}"
+    if not (violation or why or validator.checked):
+        raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
+    doubts = () if violation else validator.doubts
+    conditions = (*filter(None, [why]), *open_doubts(doubts, allow))
+    judgement = Judgement(
+        subject=lines.name,
+        checked=validator.checked,
+        unit=validator.unit,
+        against=validator.against,
+        assumptions=validator.assumptions,
+        violation=violation,
+        open_conditions=conditions,
+        details=validator.details,
+        seconds=time.monotonic() - started,
+        deviations=tuple(validator.deviations.values()),
+        gaps=() if violation or conditions else (*validator.gaps, *allowed_doubts(doubts, allow)),
+    )
+    if is_interrupted:
+        raise JudgeInterrupt(judgement)
+    return judgement
+
+
+@contextmanager
+def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
+    if isinstance(source, str | Path):
+        with explain_wrong_kind(source, FileKind.TRACE), open_lines(str(source)) as lines:
+            yield lines
+    else:
+        yield RecordLines(source)
+
+
+def create_validator(
+    lines: Lines, format: FormatName | None, network: Network | None, allow: Collection[str], strict: bool
+) -> Validator:
+    if (format or detect_format(lines)) != "etcd":
+        return TraceValidator(read_header(lines), network, allow=allow, strict=strict)
+    for name in allow:
+        if name not in GUESS_NAMES:
+            expected = " or ".join(GUESS_NAMES)
+            raise UsageError(f"invalid --allow {name!r} for a trace in the etcd format: expected {expected}")
+    return EtcdTraceValidator(network or Network.DUPLICATING)

@@ -1,0 +1,118 @@
+"""The guard of reads without a lease: a quorum of voters has confirmed the leader since the read began (thesis 6.4).
+
+Libraries confirm a read with heartbeats, log entries or messages of their own, so the guard follows causality instead
+of any one protocol. Without a clock, a reader can know that another server's state is recent only if a chain of
+messages leads from the read to that server, and another chain leads back to the answer. The servers on such round
+trips are the read's *witnesses*. An acknowledgement of an earlier heartbeat is on no round trip, whenever it arrives.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from raftproof.judging.trace.guards import GUARDS, UNCONFIRMED_READ
+from raftproof.judging.trace.members import configurations_from
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.server import SpecServer
+
+MessageIds = tuple[str | int | None, ...]
+
+RESPONSES = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
+
+
+class CausalMoment(NamedTuple):
+    """The state of a server when it gets an input or ends a step. It may use any configuration from `settled` on."""
+
+    server: str
+    state: SpecServer
+    settled: int
+    received: MessageIds = ()
+    sent: MessageIds = ()
+
+
+class ReadConfirmations:
+    """Checks the first answer to each read. Messages must have unique ids, as they do behind an adapter.
+
+    Inputs are noted apart from steps, because an adapter need not report a step for an input without a visible effect.
+    """
+
+    def __init__(self, header: msg.TraceHeader) -> None:
+        self._when_appended = header.configuration_from == "appended"
+        self._latest: dict[str, tuple[SpecServer, int]] = {}
+        self._moments: list[CausalMoment] = []
+        self._open_reads: dict[tuple[str, str], int] = {}
+        """For each server and read name, the position in `_moments` at which the read began."""
+
+    def note_read(self, server: str, read: str) -> None:
+        self._open_reads.setdefault((server, read), len(self._moments))
+        self._moments.append(CausalMoment(server, *self._latest[server]))
+
+    def note_delivery(self, message: msg.Message) -> None:
+        if self._open_reads:
+            state, settled = self._latest[message.to]
+            is_deposing = type(message) in RESPONSES and message.term > state.current_term
+            self._moments.append(
+                CausalMoment(message.to, state, settled, received=() if is_deposing else (message.id,))
+            )
+
+    def note_step(self, step: msg.TraceStep, after: SpecServer) -> None:
+        settled = after.commit_index if self._when_appended else after.applied
+        self._latest[step.server] = after, settled
+        if self._open_reads:
+            self._moments.append(CausalMoment(step.server, after, settled, sent=tuple(sent.id for sent in step.sends)))
+
+    def check_answer(self, server: str, answer: msg.ReadAnswer) -> StepViolation | None:
+        """Return the false guard if the step that was noted last answers a read which no quorum has confirmed."""
+        start = self._open_reads.pop((server, answer.read), None)
+        if start is None:
+            return None
+        witnesses = find_round_trips(server, self._moments[start:])
+        confirming = find_confirming(witnesses, answer.applied)
+        # The members may change during a read, and no step shows at which moment the library has counted.
+        counting = [moment for moment in witnesses if moment.state.leader or moment.server == server]
+        if any(members.is_quorum(confirming) for members in possible_configurations(counting)):
+            return None
+        leader = next((moment for moment in counting if moment.state.leader), counting[0])
+        reason = (
+            f"read {answer.read} is answered, but since it began, a leader has been confirmed at most by "
+            f"{msg.in_braces(confirming)}, which is no quorum of {leader.state.configuration}"
+        )
+        guard = GUARDS[UNCONFIRMED_READ]
+        return StepViolation(guard.action, reason, guard.guard)
+
+
+def find_round_trips(reader: str, moments: Sequence[CausalMoment]) -> list[CausalMoment]:
+    """Return the moments that happened after the reader's first moment and before its last one, the latest first."""
+    after_read = list(follow_messages(reader, moments, is_forward=True))
+    return list(follow_messages(reader, reversed(after_read), is_forward=False))
+
+
+def follow_messages(origin: str, moments: Iterable[CausalMoment], is_forward: bool) -> Iterator[CausalMoment]:
+    """Yield the moments that chains of messages reach from the server `origin`, forward or backward in time."""
+    servers = {origin}
+    messages: set[str | int | None] = set()
+    for moment in moments:
+        entering, leaving = (moment.received, moment.sent) if is_forward else (moment.sent, moment.received)
+        if moment.server in servers or not messages.isdisjoint(entering):
+            servers.add(moment.server)
+            messages.update(leaving)
+            yield moment
+
+
+def find_confirming(witnesses: Sequence[CausalMoment], applied: int) -> frozenset[str]:
+    """Return the witnesses that cannot have helped a later leader to commit an entry which the answer lacks.
+
+    Such a witness was in no later term than the leader, or had no entry beyond the answer. The second condition allows
+    a reader to ask a quorum for the lengths of their logs, without any leader.
+    """
+    reader = witnesses[0].state
+    answered_term = reader.log.term_at(min(applied, reader.commit_index))
+    term = max([answered_term, *(moment.state.current_term for moment in witnesses if moment.state.leader)])
+    return frozenset(
+        moment.server for moment in witnesses if moment.state.current_term <= term or moment.state.log.last <= applied
+    )
+
+
+def possible_configurations(moments: Iterable[CausalMoment]) -> Iterator[msg.TraceConfiguration]:
+    for moment in moments:
+        yield from configurations_from(moment.state, moment.settled)

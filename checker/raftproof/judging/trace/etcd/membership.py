@@ -1,0 +1,263 @@
+"""Membership in the traces of etcd's raft: the bootstrap, and the application of configuration changes.
+
+An etcd entry records only the difference, such as "add server 4", and an event records only the resulting voters. So
+the configurations are learned from the servers that apply the entries, and all servers must agree on them.
+
+An application may cancel a change, or parts of it, or reject it without telling the library. Such a rejection leaves no
+event, but a leader must settle a change before it appends the next one. So the result of every change in a log is
+known, except for the last one, and a server may skip exactly those changes that are known to have no effect.
+"""
+
+from itertools import product
+
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted
+from raftproof.judging.trace.etcd.events import FOLLOWER, NO_VOTE, EtcdEvent, SingleChange
+from raftproof.judging.trace.etcd.node import Alternative, EtcdServer, StartPhase, apply_to_each
+from raftproof.judging.trace.properties import violation
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
+from raftproof.oracle.steps import TraceConfiguration
+from raftspec import properties
+
+
+def results_in(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
+    """Return whether ApplyConfChange may have this result, directly or by joint consensus.
+
+    Any of the changes may be cancelled. An entry without recorded changes ends joint consensus, or updates a node.
+    """
+    if not before.may_lead_to(after) or (before.outgoing and changes):
+        return False
+    added = {change.nid for change in changes if change.action == "AddNewServer"}
+    removed = {change.nid for change in changes if change.action != "AddNewServer"}  # learners do not vote
+    return before.voters - removed <= after.voters <= before.voters | added
+
+
+def leads_to(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
+    """Return whether an entry may have this result, including its rejection by the application."""
+    return before == after or results_in(changes, before, after)
+
+
+def with_voters(voters: frozenset[str], before: TraceConfiguration) -> list[TraceConfiguration]:
+    """Return the possible results of a change: its event does not show whether the old voters stay as outgoing ones."""
+    return list(dict.fromkeys([TraceConfiguration(voters), TraceConfiguration(voters, before.voters)]))
+
+
+class Configurations:
+    """The configurations that the servers have shown. Methods raise StepViolation if one contradicts them."""
+
+    def __init__(self) -> None:
+        self._first_members: list[str] = []
+        """The members that the bootstrap adds, in order."""
+        self._in_force: dict[int, TraceConfiguration] = {}
+        """The members after the change at each index; at 0, the initial members."""
+        self.rejected: set[int] = set()
+        """The changes that a leader had not applied when it appended the next one."""
+        self.batch_ends: dict[TermIndex, int] = {}
+        """For a change that was appended together with other entries, the last index at which it may really be."""
+
+    def apply(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Put a configuration in force: the event shows the state before, and the voters after.
+
+        etcd records this event whenever it sets the members: at the start, for a snapshot, and for a committed change.
+        """
+        voters = frozenset(event.prop.cc.newconf)
+        match node.phase:
+            case StartPhase.RESTARTING | StartPhase.FROM_SNAPSHOT:
+                node.restored = voters
+                return node.alternatives
+            case StartPhase.NEW:
+                return self._start_with(event, node, TraceConfiguration(voters))
+            case StartPhase.BOOTSTRAP:
+                return [self._bootstrap_member(event, node)]
+        if not any(event.conf) and (restored := self._restore_snapshot(event, node)):
+            return restored  # etcd clears the members before it restores those of a snapshot
+        may_repeat = node.repeatable_changes > 0
+        node.repeatable_changes = node.repeatable_changes - may_repeat if voters == event.members.voters else 0
+
+        def after(choice: tuple[Alternative, TraceConfiguration]) -> Alternative:
+            alternative, members = choice
+            if may_repeat and members == event.members:
+                return alternative
+            sequence = node.sequence(alternative)
+            self._apply_next(sequence, members)
+            return alternative._replace(server=sequence.now)
+
+        # The simple result comes last, so that a report explains why that one is impossible.
+        return apply_to_each(product(node.matching(event), reversed(with_voters(voters, event.members))), after)
+
+    @property
+    def bootstrap_length(self) -> int:
+        return len(self._first_members)
+
+    @property
+    def first_voters(self) -> frozenset[str]:
+        return self._in_force.get(0, TraceConfiguration()).voters
+
+    def skip_changes(self, sequence: ActionSequence, *, rejectable_until: int = 0) -> None:
+        """Pass the committed changes that have no effect; up to `rejectable_until`, also one of unknown result."""
+        members = sequence.now.configuration
+        while 0 < (index := sequence.next_change()) <= sequence.now.commit_index:
+            known = self._known_results(index)
+            if members not in known and (known or index > rejectable_until):
+                return
+            if not known:
+                self.rejected.add(index)
+            sequence.apply_change(index, members)
+
+    def note_in_force(self, alternatives: list[Alternative]) -> None:
+        """Record the result of a server's latest change once all alternatives agree. All servers must have the same."""
+        server = alternatives[0].server
+        result = (server.applied, server.configuration)
+        if server.applied > self.bootstrap_length and all(
+            (one.server.applied, one.server.configuration) == result for one in alternatives
+        ):
+            self._require_agreement(*result)
+            self._in_force[server.applied] = server.configuration
+
+    def with_snapshot_members(self, server: SpecServer, members: TraceConfiguration) -> SpecServer:
+        """Return a server that uses the members of its snapshot, which must be those at its commit index."""
+        index = server.log.last_change(server.commit_index)
+        if members in self._before_batch(server, index):
+            index = server.log.last_change(index - 1)
+        if not index:
+            self._require_first(members)
+        elif known := self._known_results(index):
+            if members not in known:
+                raise StepViolation("Apply", f"the members at {index} were {known[0]}, not {members}")
+        elif not any(leads_to(server.log.change_at(index), old, members) for old in self._before(server.log, index)):
+            raise StepViolation("Apply", f"the change at {index} does not result in {members}")
+        past = (*server.configurations, AppliedConfiguration(index, members))
+        return replace(server, configuration=members, applied=index, configurations=past)
+
+    def _known_results(self, index: int) -> list[TraceConfiguration]:
+        """Return the members after a change, if they are known. Only servers that replay the bootstrap see it grow."""
+        if 0 < index < self.bootstrap_length:
+            return [TraceConfiguration(frozenset(self._first_members[:end])) for end in (None, index)]
+        return [self._in_force[index]] if index in self._in_force else []
+
+    def _before(self, log: SpecLog, index: int) -> list[TraceConfiguration]:
+        return self._known_results(log.last_change(index - 1))
+
+    def _before_batch(self, server: SpecServer, index: int) -> list[TraceConfiguration]:
+        """Return the members before a change if its real position may be beyond the commit index."""
+        end = self.batch_ends.get(TermIndex(server.log.term_at(index), index), 0)
+        return self._before(server.log, index) if server.commit_index < end else []
+
+    def _require_agreement(self, index: int, members: TraceConfiguration) -> None:
+        known = self._known_results(index)
+        if known and members not in known:
+            reason = f"the change at {index} leads to {members}, but a server went on with {known[0]} after it"
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+
+    def _apply_next(self, sequence: ActionSequence, members: TraceConfiguration) -> None:
+        """Apply the first change that may have this result. The changes before it must have no effect."""
+        before = sequence.now.configuration
+        skipped = sequence.now.applied
+        if skipped in self.rejected and sequence.next_change() > sequence.now.commit_index and members != before:
+            reason = f"it applies the change at {skipped} only after the next change was appended"
+            raise StepViolation("ChangeConfiguration", reason)
+        while index := sequence.next_change():
+            known = self._known_results(index)
+            is_possible = results_in(sequence.now.log.change_at(index), before, members)
+            is_last = index >= sequence.now.log.last_change(sequence.now.commit_index)
+            if before in known and not is_last and not (is_possible and members in known):
+                sequence.apply_change(index, before)
+                continue
+            if not is_possible:
+                raise StepViolation("Apply", f"the change at {index} of {before} does not result in {members}")
+            sequence.apply_change(index, members)
+            self._require_agreement(index, members)
+            return
+        raise StepViolation("Apply", f"no change in its log leads to {members}")
+
+    def _restore_snapshot(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Return the alternatives after the installation of a pending snapshot, if there is such a snapshot."""
+        old, pending, _ = node.alternatives[0]
+        if not pending or pending.message.type != "MsgSnap" or event.state.commit == old.commit_index:
+            return []
+        node.repeatable_changes += len(old.log.cut(old.commit_index).changes_after(old.applied))
+        voters = frozenset(event.prop.cc.newconf)
+
+        def choices(server: SpecServer) -> list[TraceConfiguration]:
+            log = server.log
+            index = log.last_change(log.last)
+            possible = self._known_results(index) or [
+                members for before in self._before(log, index) for members in (before, *with_voters(voters, before))
+            ]
+            possible += self._before_batch(server, index)
+            return [members for members in dict.fromkeys(possible) if members.voters == voters]
+
+        found = node.matching(event, with_configuration=False)
+        return apply_to_each(
+            ((one, members) for one in found for members in choices(one.server) or [TraceConfiguration(voters)]),
+            lambda choice: choice[0]._replace(server=self.with_snapshot_members(choice[0].server, choice[1])),
+        )
+
+    def _start_with(self, event: EtcdEvent, node: EtcdServer, members: TraceConfiguration) -> list[Alternative]:
+        """Give a new server the members on its empty disk: none if it will be bootstrapped, or joins."""
+        found = node.after(event)
+        if members.voters:
+            self._require_first(members)
+        past = (AppliedConfiguration(0, members),)
+        return [one._replace(server=replace(one.server, configuration=members, configurations=past)) for one in found]
+
+    def _require_first(self, members: TraceConfiguration) -> None:
+        """Raise StepViolation if other servers began with other members."""
+        known = self._in_force.setdefault(0, members)
+        if known != members:
+            raise StepViolation("Bootstrap", f"its initial members are {members}, but others began with {known}")
+
+    def _bootstrap_member(self, event: EtcdEvent, node: EtcdServer) -> Alternative:
+        """Bootstrap a server with a log that adds its initial members: one committed entry for each, in term 1."""
+        added = bootstrapped_member(event, node)
+        count = event.log
+        position = len(node.bootstrapped)
+        if position == len(self._first_members):
+            self._first_members.append(added)
+        if self._first_members[position] != added:
+            raise StepViolation(
+                "Bootstrap", f"member {position + 1} is {added}, but was {self._first_members[position]}"
+            )
+        node.bootstrapped = (*node.bootstrapped, added)
+        members = TraceConfiguration(frozenset(node.bootstrapped))
+        if position + 1 == count:
+            node.phase = StartPhase.RUNNING
+            if len(self._first_members) != count:
+                raise StepViolation(
+                    "Bootstrap", f"there are {count} initial members, but others have {self._first_members}"
+                )
+            self._require_first(members)
+            self._in_force[count] = members
+
+        entries = [LogEntry(1, (SingleChange(name, "AddNewServer"),)) for name in node.bootstrapped]
+        entries += [LogEntry(1)] * (count - len(entries))  # later events show their members
+        alternative = node.alternatives[0]
+        server = replace(
+            alternative.server,
+            log=SpecLog().followed_by(entries),
+            commit_index=count,
+            configuration=members,
+            # A server that restarts without a snapshot has no members until it has replayed the bootstrap.
+            configurations=(AppliedConfiguration(0, members), AppliedConfiguration(0, TraceConfiguration())),
+        )
+        return alternative._replace(server=server)
+
+
+def bootstrapped_member(event: EtcdEvent, node: EtcdServer) -> str:
+    """Return the member that an event of the bootstrap adds. Raises StepViolation if the event does anything else."""
+    old = frozenset(node.bootstrapped)
+    new = frozenset(event.prop.cc.newconf)
+    state = event.state
+    is_untouched = state.term == 1 and state.vote == NO_VOTE and state.commit == event.log and event.role == FOLLOWER
+    adds_one = event.members == TraceConfiguration(old) and old < new and len(new - old) == 1
+    if not (is_untouched and adds_one and len(node.bootstrapped) < event.log):
+        raise StepViolation(
+            "Bootstrap",
+            f"{sorted(new)} follow {list(node.bootstrapped)} in a log of {counted(event.log, 'entry', 'entries')}",
+        )
+    (added,) = new - old
+    return added

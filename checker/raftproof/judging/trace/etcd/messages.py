@@ -1,0 +1,112 @@
+"""The messages of etcd's raft: for each type, the action that sends it and the effect of receiving it."""
+
+from typing import NamedTuple
+
+from raftproof.common.wording import counted
+from raftproof.judging.trace.etcd.events import NO_VOTE, EtcdMessage
+from raftproof.judging.trace.etcd.node import PendingMessage
+from raftproof.oracle.actions import Append, Fact, StepViolation
+from raftproof.oracle.sequence import ActionSequence
+
+
+def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:
+    """Send a request; return its entries if it has any."""
+    log = sequence.now.log
+    term = message.term
+    index = message.index
+    match message.type:
+        case "MsgVote":
+            sequence.take("RequestVote")
+            if Fact("request_vote", (sequence.n, term, index, message.log_term)) not in sequence.sent_facts:
+                raise StepViolation(
+                    "RequestVote", f"the sender's log ends at {log.last} in term {log.term_at(log.last)}"
+                )
+            return None
+        case "MsgHeartbeat":
+            return sequence.send_heartbeat(message.to, term, message.commit)
+        case "MsgSnap":
+            return sequence.send_snapshot(term, message.entries)
+    entries = log.part(index, index + message.entries)
+    if len(entries) != message.entries:
+        raise StepViolation(
+            "AppendEntries", f"the log {log} lacks the {counted(message.entries, 'entry', 'entries')} after {index}"
+        )
+    return sequence.send(Append(term, sequence.n, message.log_term, entries, message.commit))
+
+
+def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage | None) -> PendingMessage | None:
+    """Send a response; return the received message if it is still pending then."""
+    if message.type == "MsgVoteResp" and message.to == sequence.n:
+        if message.reject or sequence.now.voted_for != sequence.n or not sequence.now.candidate:
+            raise StepViolation("Timeout", "it votes for itself but is not a candidate with that vote")
+        return pending
+    if pending is None or pending.message.source != message.to or pending.message.type not in ANSWERED_BY[message.type]:
+        received = pending.message if pending else "nothing"
+        raise StepViolation("Network", f"it responds to {message.to}, but has received {received}")
+    match message.type:
+        case "MsgVoteResp" if not message.reject:
+            pending.vote(sequence)
+        case "MsgAppResp":
+            return acknowledge(sequence, message, pending)
+        case "MsgHeartbeatResp" if pending.message.term == sequence.now.current_term:
+            pending.handle(sequence)
+    return None
+
+
+def acknowledge(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage) -> PendingMessage | None:
+    """Send MsgAppResp, which accepts or rejects the pending entries; return the message if it is still pending."""
+    if pending.append is None or (not message.reject and message.index == 0):
+        return pending
+    append = pending.contents(sequence.now.log)
+    index = message.index
+    if message.reject:
+        if index != append.entries.start:
+            raise StepViolation("RefuseAppendEntries", f"it rejects index {index}, not {append.entries.start}")
+        sequence.take("RefuseAppendEntries", append=append, i=sequence.now.log.last)
+    elif index == append.entries.last and not append.entries.start < index <= sequence.now.commit_index:
+        sequence.handle(append)
+    elif index > sequence.acknowledged_in(message.term):
+        sequence.take("AcknowledgeCommitted", append=append, i=index)
+    return None
+
+
+ANSWERED_BY = {
+    "MsgVoteResp": ("MsgVote",),
+    "MsgAppResp": ("MsgApp", "MsgHeartbeat", "MsgSnap"),
+    "MsgHeartbeatResp": ("MsgHeartbeat",),
+}
+"""The requests of each type of response."""
+
+
+class MessageType(NamedTuple):
+    """The action that sends a type of message, and the fields that the message uses."""
+
+    action: str
+    fields: tuple[str, ...]
+
+
+MESSAGE_TYPES = {
+    "MsgVote": MessageType("RequestVote", ("index", "log_term")),
+    "MsgVoteResp": MessageType("HandleRequestVote", ("reject",)),
+    "MsgApp": MessageType("AppendEntries", ("entries", "log_term", "index", "commit")),
+    "MsgHeartbeat": MessageType("AppendEntries", ("commit",)),
+    "MsgSnap": MessageType("AppendEntries", ("entries",)),
+    "MsgAppResp": MessageType("HandleAppendEntries", ("index", "reject")),
+    "MsgHeartbeatResp": MessageType("HandleAppendEntries", ()),
+}
+
+
+def require_fields(message: EtcdMessage, commit: int) -> None:
+    """Raise StepViolation if an unused field has a value. An acknowledgement may have the sender's commit index.
+
+    A rejection may tell the leader where to continue.
+    """
+    action, used = MESSAGE_TYPES[message.type]
+    if message.reject:
+        used = (*used, "log_term", "hint")
+    if message.type == "MsgAppResp" and message.commit == commit:
+        used = (*used, "commit")
+    for name in ("entries", "log_term", "index", "commit", "vote", "reject", "hint"):
+        value = getattr(message, name)
+        if value not in (0, NO_VOTE) and name not in used:
+            raise StepViolation(action, f"unexpected {name} {value} in a {message.type}")

@@ -1,0 +1,68 @@
+"""Snapshots created by the application: the snapshot that a server starts with, and the snapshot actually sent."""
+
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted
+from raftproof.judging.trace.etcd.events import EtcdEvent, EtcdMessage
+from raftproof.oracle.actions import Append, StepViolation
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.log import SpecLog
+from raftproof.oracle.server import SpecServer
+
+INITIAL_TERM = 1
+"""Stands for the term of the initial snapshot, which the trace shows only in later messages.
+
+The real term makes no difference to any rule, because every log that is not empty begins with this snapshot.
+"""
+
+
+class ApplicationSnapshots:
+    """Finds the entries in snapshots. `initial` contains those of the snapshot with which the cluster began."""
+
+    def __init__(self) -> None:
+        self.initial = SpecLog()
+        self._initial_term: int | None = None
+        self._senders: dict[int, SpecServer] = {}
+        """The latest state of the leader of each term in which a snapshot was sent."""
+
+    def first_log(self, event: EtcdEvent, committed: SpecLog, *, is_cluster_new: bool) -> SpecLog:
+        """Return the log of a server that starts with entries. Raises InconclusiveError if they are unknown."""
+        if event.state.commit == event.log:  # InitState has the index of the snapshot as its commit index
+            if is_cluster_new and not self.initial.last:
+                self.initial = SpecLog(0, event.log, (1,), (INITIAL_TERM,))
+            if event.log == self.initial.last:
+                return self.initial
+            if self.initial.last < event.log <= committed.last:
+                return committed.cut(event.log)
+        raise InconclusiveError(
+            f"server {event.nid} starts with a log of {counted(event.log, 'entry', 'entries')} of unknown terms"
+        )
+
+    def normalize(self, event: EtcdEvent) -> EtcdEvent:
+        """Replace the term of the initial snapshot in a message. Raises StepViolation if messages disagree on it."""
+        message = event.msg
+        if not (message and 0 < message.index == self.initial.last and message.type in ("MsgVote", "MsgApp")):
+            return event
+        if self._initial_term not in (None, message.log_term):
+            reason = f"the initial snapshot has term {message.log_term}, but had term {self._initial_term} before"
+            raise StepViolation("Bootstrap", reason)
+        self._initial_term = message.log_term
+        return replace(event, msg=replace(message, log_term=INITIAL_TERM))
+
+    def note_leader(self, event: EtcdEvent, leader: SpecServer) -> None:
+        if leader.current_term in self._senders or (event.msg and event.msg.type == "MsgSnap"):
+            self._senders[leader.current_term] = leader
+
+    def received(self, message: EtcdMessage) -> Append:
+        """Return the entries of a received snapshot. The application may send any that the leader has committed."""
+        leader = self._senders[message.term]
+        index = message.entries
+        if not self.initial.last <= index <= leader.commit_index:
+            reason = f"the leader has no snapshot at {index}: it has committed up to {leader.commit_index}"
+            raise StepViolation("AppendEntries", reason)
+        return Append(message.term, message.source, 0, leader.log.cut(index), index)
+
+
+def without_snapshot(message: EtcdMessage) -> EtcdMessage:
+    """Return the part of a message that must arrive unchanged."""
+    return replace(message, entries=0) if message.type == "MsgSnap" else message

@@ -1,0 +1,552 @@
+"""Judge the traces of etcd's raft library, event by event.
+
+These traces omit some state, which is inferred: the terms of entries from the leaders that append them, the contents of
+messages from the sender's log, the durable state from the restart after a crash. While several states are possible, all
+are kept until an event excludes them: see `raftproof.judging.trace.etcd.node`.
+
+Each kind of event has a handler, which returns the alternatives of the server after the event, or raises StepViolation
+if none is left. Unlike our own format, an event does not show the whole state, so validation cannot continue from it:
+the first deviation from the specification is a violation.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+from itertools import groupby
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.common.lines import Lines
+from raftproof.common.wording import counted
+from raftproof.judging.judgement import Deviation, Doubt, Violation
+from raftproof.judging.trace.details import EtcdTraceDetails
+from raftproof.judging.trace.etcd.events import (
+    APPLY_CHANGE,
+    BECOME_FOLLOWER,
+    FOLLOWER,
+    INIT_STATE,
+    NO_VOTE,
+    PRE_CANDIDATE,
+    EtcdEvent,
+    EtcdMessage,
+    read_event,
+)
+from raftproof.judging.trace.etcd.membership import Configurations, leads_to
+from raftproof.judging.trace.etcd.messages import ANSWERED_BY, require_fields, respond, send_request
+from raftproof.judging.trace.etcd.node import (
+    LOADING,
+    Alternative,
+    EtcdServer,
+    PendingMessage,
+    StartPhase,
+    Version,
+    apply_to_each,
+    distinct,
+    require_match,
+)
+from raftproof.judging.trace.etcd.snapshots import INITIAL_TERM, ApplicationSnapshots, without_snapshot
+from raftproof.judging.trace.network import NETWORKS
+from raftproof.judging.trace.properties import SafetyProperties
+from raftproof.model import Network
+from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
+from raftproof.oracle.steps import TraceConfiguration
+
+STORAGE = "servers fsync their votes and entries before they acknowledge them"
+COMPLETE = "no events are missing from the trace, and server ids are never reused"
+BATCHES = "a membership change comes first among the entries that were appended with it"
+
+REJECTED_CHANGES = "rejected-changes"
+UNRECORDED_UPDATES = "unrecorded-updates"
+GUESS_NAMES = (REJECTED_CHANGES, UNRECORDED_UPDATES)
+"""The guesses that `--allow` can accept. Each describes a legal use of the library that looks exactly like a bug."""
+
+NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
+"""Messages that leave only after the state that they confirm is durable (raft.go, send)."""
+
+EVENTS_WHILE_STARTING = {
+    StartPhase.NEW: (APPLY_CHANGE, BECOME_FOLLOWER),
+    StartPhase.BOOTSTRAP: (APPLY_CHANGE,),
+    StartPhase.FROM_SNAPSHOT: (APPLY_CHANGE, BECOME_FOLLOWER),
+    StartPhase.RESTARTING: (APPLY_CHANGE, BECOME_FOLLOWER),
+}
+"""The only events that a server may have while it starts."""
+
+
+WHILE_PROPOSED = ("ChangeConf", "Replicate", "SendAppendEntriesResponse")
+"""Events between the proposal of a membership change and its entry in the log."""
+
+
+class SentContents(msgspec.Struct):
+    """The facts about a sent message that its event does not show."""
+
+    append: Append | None
+    numbers: list[int]
+    """The sender's events that sent it. If a vote or an acknowledgement arrives, one of them was durable."""
+    restarts: int
+    """The number of the sender's restarts before the last of these events."""
+
+
+class EtcdTraceValidator:
+    """Judges the events of a trace of etcd's raft. `checked` counts the allowed ones."""
+
+    unit = "events"
+    against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
+
+    def __init__(self, network: Network = Network.DUPLICATING) -> None:
+        self._network = NETWORKS[network]()
+        self._actions = ActionEvaluator(leads_to)
+        self._properties = SafetyProperties()
+        self._nodes: dict[str, EtcdServer] = {}
+        self._configurations = Configurations()
+        self._snapshots = ApplicationSnapshots()
+        self._has_first_election = False
+        self._unrecorded_proposals = 0
+        self._has_entries_beyond_term = False
+        self._kinds: Counter[str] = Counter()
+        self.checked = 0
+        self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
+
+    def log_of(self, server: str) -> SpecLog:
+        """Return the log of a server; the first one, if the trace allows several."""
+        alternatives = self._nodes[server].alternatives if server in self._nodes else []
+        return alternatives[0].server.log if alternatives else SpecLog()
+
+    def line(self, lines: Lines, text: str) -> Violation | None:
+        """Judge the event in a line. Raises FormatError if it is invalid, InconclusiveError if it cannot be judged."""
+        event = read_event(lines, text, HANDLERS)
+        node = self._nodes.get(event.nid)
+        before = node.alternatives[0].server if node else None
+        try:
+            self._judge(self._snapshots.normalize(event), node)
+        except StepViolation as violation:
+            where = f"event {self.checked + 1:,} (line {lines.number:,})"
+            known = before.described() if before else {}
+            return Violation(where, str(event), violation.action, violation.reason, known, event.described())
+        self.checked += 1
+        self._kinds[event.name] += 1
+        return None
+
+    @property
+    def details(self) -> EtcdTraceDetails:
+        return EtcdTraceDetails(len(self._nodes), dict(sorted(self._kinds.items())))
+
+    @property
+    def assumptions(self) -> tuple[str, ...]:
+        index = self._snapshots.initial.last
+        same = f"all initial snapshots at index {index} are equal; logs show their entries with term {INITIAL_TERM}"
+        batches = [BATCHES] if self._configurations.batch_ends else []
+        return (self._network.meaning, STORAGE, COMPLETE, *([same] if index else []), *batches)
+
+    @property
+    def gaps(self) -> tuple[str, ...]:
+        initial_entries = self._snapshots.initial.last or self._configurations.bootstrap_length
+        gaps = list(self._properties.find_gaps(self._configurations.first_voters - self._nodes.keys(), initial_entries))
+        if self._has_entries_beyond_term:
+            gaps.append("the proof does not cover a restart with entries that are newer than the stored term")
+        return tuple(gaps)
+
+    @property
+    def doubts(self) -> tuple[Doubt, ...]:
+        """The guesses without which this trace would be rejected."""
+        doubts = []
+        if self._unrecorded_proposals:
+            entries = counted(self._unrecorded_proposals, "entry", "entries")
+            text = f"ConfChangeUpdateNode is assumed for {entries} without a recorded proposal"
+            doubts.append(Doubt(UNRECORDED_UPDATES, text, "if your application proposes such updates"))
+        if rejected := len(self._configurations.rejected):
+            text = f"the application is assumed to have rejected {counted(rejected, 'unapplied change')}"
+            doubts.append(Doubt(REJECTED_CHANGES, text, "if it rejects changes by skipping ApplyConfChange"))
+        return tuple(doubts)
+
+    def _judge(self, event: EtcdEvent, node: EtcdServer | None) -> None:
+        if event.name == INIT_STATE:
+            self._init(event, node)
+            return
+        if node is None and not self._nodes:
+            raise InconclusiveError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
+        if node is None:
+            raise StepViolation("Restart", f"the first event of a server must be {INIT_STATE}")
+        if node.phase in EVENTS_WHILE_STARTING and event.name not in EVENTS_WHILE_STARTING[node.phase]:
+            raise StepViolation(
+                "Restart", f"after its start, {' or '.join(EVENTS_WHILE_STARTING[node.phase])} must come first"
+            )
+        self._note_role(event, node)
+        if node.phase is StartPhase.FRESH and event.name != BECOME_FOLLOWER:
+            node.phase = StartPhase.RUNNING
+        if event.name not in WHILE_PROPOSED:
+            node.changes = ()  # the library has rejected them because its log would become too large
+        alternatives = list(distinct(HANDLERS[event.name](self, event, node)))
+        if node.phase in LOADING:
+            return
+        server = alternatives[0].server
+        if all(one.server.log.common_with(server.log) == server.log.last for one in alternatives[1:]):
+            self._properties.check(node.name, node.last_certain, server)
+            node.last_certain = server
+        if server.leader:
+            self._snapshots.note_leader(event, server)
+        self._configurations.note_in_force(alternatives)
+        node.record(alternatives)
+
+    def _note_role(self, event: EtcdEvent, node: EtcdServer) -> None:
+        """Track pre-candidates, which are followers in the specification. Only the end of a pre-vote is an event."""
+        was_pre_candidate = node.is_pre_candidate
+        node.is_pre_candidate = event.role == PRE_CANDIDATE
+        is_voter = any(one.server.configuration.is_voter(node.name) for one in node.alternatives)
+        if node.is_pre_candidate and not was_pre_candidate and not is_voter:
+            raise StepViolation("RequestPreVote", "it is a pre-candidate but not a voter")
+        if was_pre_candidate and event.role == FOLLOWER and event.name != BECOME_FOLLOWER:
+            raise StepViolation("StepAside", f"a pre-candidate became a follower without {BECOME_FOLLOWER}")
+
+    # Start and restart
+
+    def _init(self, event: EtcdEvent, node: EtcdServer | None) -> None:
+        """Start a server. The event only shows the last index on its disk."""
+        self._actions.add_server(event.nid)
+        if event.state.term or event.state.vote != NO_VOTE or event.role != FOLLOWER or any(event.conf):
+            raise StepViolation("Restart", "it reports a state before it has read its disk")
+        if event.state.commit > event.log:
+            raise StepViolation("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
+        if node is None or node.phase is StartPhase.FROM_SNAPSHOT:
+            node = self._nodes[event.nid] = EtcdServer(event.nid, self._actions)
+            if event.log:
+                is_new = not self._configurations.first_voters
+                log = self._snapshots.first_log(event, self._properties.committed, is_cluster_new=is_new)
+                node.alternatives = [Alternative(SpecServer(log=log, commit_index=log.last))]
+                node.phase = StartPhase.FROM_SNAPSHOT
+            return
+        on_disk = node.on_disk(event.log)
+        if not on_disk and node.has_forgotten:
+            raise InconclusiveError(f"server {event.nid} restarts from a state that is too old to be remembered")
+        if not on_disk:
+            ends = sorted({one.server.log.last for version in node.versions for one in version.alternatives})
+            known = ", ".join(map(str, ends[:5])) + (", ..." if len(ends) > 5 else "")
+            raise StepViolation("Restart", f"its log ends at {event.log}; the log on its disk may end at {known}")
+        node.alternatives = on_disk
+        self._properties.lose_unsynced(node.name)
+        has_run = any(one.server != SpecServer() for one in on_disk)
+        node.phase = StartPhase.RESTARTING if has_run else StartPhase.NEW
+        node.restarts = node.restarts + 1
+        node.last_certain = SpecServer()
+        node.is_pre_candidate = False
+        node.compacted = event.state.commit
+        node.restored = None
+        node.proposed = 0
+        node.changes = ()
+        node.bootstrapped = ()
+
+    def _started_from_snapshot(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """End the first start of a server with a snapshot. The application chooses its term."""
+        if event.state.vote != NO_VOTE:
+            raise InconclusiveError(f"server {event.nid} has voted before: the beginning of the trace is missing")
+        if node.restored not in (None, event.members.voters):
+            raise StepViolation("Apply", f"it reports {event.members}, but has loaded other voters from its snapshot")
+        self._actions.reached.add(event.state.term)
+        server = replace(node.alternatives[0].server, current_term=event.state.term)
+        node.alternatives = [Alternative(self._configurations.with_snapshot_members(server, event.members))]
+        node.versions = [Version(node.number, tuple(node.alternatives))]
+        node.phase = StartPhase.RUNNING
+        return node.after(event)
+
+    def _restarted(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """End a restart. The server may begin with any configuration that it has applied before."""
+
+        def after(chosen: tuple[Alternative, AppliedConfiguration]) -> Alternative:
+            alternative, start = chosen
+            sequence = node.sequence(alternative)
+            sequence.restart(event.state.commit, start.index, start.members)
+            if not start.index:  # the specification takes the first configuration as that before any change
+                sequence.now = replace(sequence.now, configurations=distinct((start, *sequence.now.configurations)))
+            now = require_match(sequence, event, alternative)
+            if node.restored not in (None, start.members.voters):
+                raise StepViolation(
+                    "Restart", f"it restarts with configuration {event.conf}, which was never in force there"
+                )
+            return now
+
+        # Of a series of equal configurations, the first is enough, because changes without an effect may be skipped.
+        possible = (
+            (one, next(equal))
+            for one in node.alternatives
+            for _, equal in groupby(one.server.configurations, key=lambda past: past.members)
+        )
+        found = list(dict.fromkeys(apply_to_each(possible, after)))
+        node.delivered = max(node.delivered, event.state.commit)
+        is_empty = event.state.term == event.log == 0
+        node.phase = StartPhase.FRESH if is_empty else StartPhase.RUNNING
+        node.repeatable_changes = max(
+            len(one.server.log.part(node.compacted, one.server.applied).changes) for one in found
+        )
+        if event.log > self._snapshots.initial.last:
+            self._has_entries_beyond_term |= all(one.server.log.term_at(event.log) > event.state.term for one in found)
+        node.versions = [Version(node.number, tuple(found))]
+        return found
+
+    def _become_follower(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Become a follower: at the start, at the bootstrap, after a newer term, or by stepping down."""
+        if node.phase is StartPhase.RESTARTING:
+            return self._restarted(event, node)
+        if node.phase is StartPhase.FROM_SNAPSHOT:
+            return self._started_from_snapshot(event, node)
+        if node.phase is StartPhase.NEW:
+            node.phase = StartPhase.FRESH
+            return node.after(event)
+        is_new = node.phase is StartPhase.FRESH and node.alternatives[0].server.configuration == TraceConfiguration()
+        has_other_cause = self._has_first_election or self._snapshots.initial.last
+        if is_new and event.state.term == 1 and not has_other_cause:
+            node.phase = StartPhase.BOOTSTRAP
+            self._actions.reached.add(1)
+            node.alternatives = [one._replace(server=replace(one.server, current_term=1)) for one in node.alternatives]
+            return node.after(event)
+        node.phase = StartPhase.RUNNING
+
+        def follow(sequence: ActionSequence) -> None:
+            """Become a follower for a reason that is not in the trace: an unrecorded message, or a lost quorum."""
+            if event.state.term > sequence.now.current_term:
+                sequence.take("UpdateTerm", t=event.state.term)
+            elif sequence.now.candidate or sequence.now.leader:
+                sequence.take("StepAside")
+
+        try:
+            return node.matching(event)
+        except StepViolation:
+            return node.after(event, follow)
+
+    # Elections
+
+    def _become_candidate(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Start an election. The trace has the candidate's own vote later, as a message."""
+        self._has_first_election |= event.state.term == 1
+
+        def campaign(sequence: ActionSequence) -> None:
+            before = sequence.now
+            self._configurations.skip_changes(sequence)
+            if len(unapplied := sequence.now.log.changes_after(sequence.now.applied)) > 1:
+                indexes = ", ".join(map(str, unapplied))
+                raise StepViolation("Timeout", f"it campaigns, but has not applied the membership changes at {indexes}")
+            sequence.time_out()
+            sequence.now = replace(sequence.now, applied=before.applied, configurations=before.configurations)
+
+        # The skipped changes count as unapplied again afterwards, because their events may still follow.
+        begun = node.after(event, campaign, node.all_stages())
+        return [one._replace(pending=None, server=replace(one.server, votes_granted=frozenset())) for one in begun]
+
+    def _become_leader(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        won = node.after(event, ActionSequence.become_leader, node.all_stages())
+        return [one._replace(pending=None) for one in won]
+
+    # Replication
+
+    def _commit(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Advance the commit index. That of a follower follows from its pending message."""
+
+        def after(alternative: Alternative) -> Alternative:
+            sequence = node.sequence(alternative)
+            if sequence.now.leader and event.state.commit > sequence.now.commit_index:
+                sequence.commit(event.state.commit)
+            return alternative._replace(server=sequence.now)
+
+        node.alternatives = apply_to_each(node.alternatives, after)
+        return node.matching(event)
+
+    def _propose(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Propose an entry or a membership change, which a leader will append next."""
+        found = node.matching(event)
+        changes = event.prop.cc.changes
+        if not all(alternative.server.leader for alternative in found):
+            raise StepViolation("ChangeConfiguration" if changes else "ClientRequest", 'the guard "it leads" is false')
+        if changes:
+            node.changes = (*node.changes, changes)
+        else:
+            node.proposed += 1
+        return found
+
+    def _append(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Append the proposed entries; the event is the leader's acknowledgement to itself."""
+        message = event.msg
+        assert message is not None
+
+        old = node.alternatives[0].server
+        entries = proposed_entries(node, old, event.log - old.log.last)
+
+        def append(sequence: ActionSequence) -> None:
+            for entry in entries:
+                if entry.change is not None:
+                    self._configurations.skip_changes(sequence, rejectable_until=node.delivered)
+                sequence.append_entry(entry)
+            if message.index > sequence.now.log.last:
+                raise StepViolation(
+                    "AppendEntries", f"it acknowledges {message.index}, but its log is {sequence.now.log}"
+                )
+
+        found = node.after(event, append)
+        if 0 < node.proposed < len(entries):
+            self._configurations.batch_ends[TermIndex(old.current_term, old.log.last + 1)] = event.log
+        if not old.configuration.outgoing:
+            self._unrecorded_proposals += sum(entry.change == () for entry in entries)
+        node.proposed = 0
+        node.changes = ()
+        return found
+
+    # Membership
+
+    def _ready(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Hand the committed entries to the application. The state does not change."""
+        node.delivered = max(node.delivered, event.state.commit)
+        return node.matching(event)
+
+    def _apply_change(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        return self._configurations.apply(event, node)
+
+    # Messages
+
+    def _receive(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Receive a message. Votes and acknowledgements are counted at once, others stay pending."""
+        message = event.msg
+        assert message is not None
+        found = node.matching(event)
+        if message.to != node.name:
+            raise StepViolation("Network", f"the message is for {message.to}")
+        if message.source not in self._nodes and message.source in self._configurations.first_voters:
+            raise InconclusiveError(f"the events of server {message.source} are missing: merge all servers' traces")
+        sent: SentContents = self._network.receive((message.source, message.to), without_snapshot(message))
+        append = self._snapshots.received(message) if message.type == "MsgSnap" else sent.append
+        if message.type in NEEDS_DISK:
+            self._mark_sender_durable(message, sent)
+        received = []
+        for alternative in found:
+            sequence = node.sequence(alternative)
+            if message.type == "MsgVoteResp" and not message.reject:
+                sequence.count_vote(message.source, message.term)
+            if message.type == "MsgAppResp" and not message.reject:
+                sequence.count_acknowledgement(message.source, message.term, message.index)
+            pending = PendingMessage(message, append)
+            received.append(alternative._replace(server=sequence.now, pending=pending))
+        return received
+
+    def _mark_sender_durable(self, message: EtcdMessage, sent: SentContents) -> None:
+        """Conclude that the sender's state was durable, because the message confirms it."""
+        sender = self._nodes[message.source]
+        remembering = [one for one in sender.alternatives if not all(map(one.has_lost, sent.numbers))]
+        if not remembering:
+            raise StepViolation(
+                "Restart", f"{message.source} has crashed and lost the state that this message confirms"
+            )
+        if len(remembering) < len(sender.alternatives):
+            sender.keep_only(remembering)
+        survived = (number for one in remembering for number in sent.numbers if not one.has_lost(number))
+        sender.mark_durable(min(survived))
+
+    def _send(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Send a message: an action must allow it."""
+        message = event.msg
+        assert message is not None
+        if message.source != node.name:
+            raise StepViolation("Network", f"the message is from {message.source}")
+        if message.to == node.name and message.type not in NEEDS_DISK:
+            raise StepViolation("Network", "the message is for its sender")
+        require_fields(message, event.state.commit)
+        if message.to != node.name or message.type != "MsgAppResp":
+            found, append = self._send_alternatives(event, node, message)
+        elif message.reject:
+            raise StepViolation("AppendEntries", "it rejects its own entries")
+        else:
+            found = self._append(event, node)
+            append = None
+        if message.term != event.state.term:
+            raise StepViolation("UpdateTerm", f"it sends a message of term {message.term} in term {event.state.term}")
+        self._record_sent(node, message, append)
+        return found
+
+    def _send_alternatives(
+        self, event: EtcdEvent, node: EtcdServer, message: EtcdMessage
+    ) -> tuple[list[Alternative], Append | None]:
+        """Return the alternatives that can send the message, and its entries."""
+        sent: dict[Append | None, None] = {}
+        match_reported = event.prop.match
+
+        def after(alternative: Alternative) -> Alternative:
+            own_match = dict(alternative.server.match_index).get(node.name, 0)
+            if match_reported is not None and match_reported > own_match:  # a lower one only permits less
+                reason = f"its own match index should be {own_match}, but it is {match_reported}"
+                raise StepViolation("HandleAcknowledgement", reason)
+            sequence = node.sequence(alternative)
+            if message.type == "MsgVoteResp":  # sent before the vote is recorded
+                require_match(sequence, event, alternative)
+            append = None
+            pending = alternative.pending
+            if message.type in ANSWERED_BY:
+                pending = respond(sequence, message, pending)
+            else:
+                append = send_request(sequence, message)
+            if message.type != "MsgVoteResp":
+                require_match(sequence, event, alternative)
+            sent[append] = None
+            return alternative._replace(server=sequence.now, pending=pending)
+
+        if message.type not in ANSWERED_BY or message.to == node.name:
+            possible = node.matching(event)
+        else:
+            term = event.state.term
+            possible = [one for one in node.all_stages() if one.pending and one.server.current_term == term]
+            if not possible:
+                raise StepViolation("Network", "it responds, but has received no request")
+        found = apply_to_each(possible, after)
+        if len(sent) > 1:
+            raise InconclusiveError("the trace does not show which entries are sent")
+        return found, next(iter(sent))
+
+    def _record_sent(self, node: EtcdServer, message: EtcdMessage, append: Append | None) -> None:
+        """Add a message to the network. One that is repeated without a crash in between counts as the first one."""
+        sent = SentContents(append, [node.number + 1], node.restarts)
+        if message.type in NEEDS_DISK:
+            earlier = self._network.latest(message)
+            if earlier is not None and earlier.restarts == node.restarts:
+                sent = earlier
+            elif earlier is not None:
+                sent.numbers = [*earlier.numbers, node.number + 1]
+        self._network.send((message.source, message.to), without_snapshot(message), sent)
+
+
+def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:
+    """Return the entries by which a leader's log has grown. Raises StepViolation if others were proposed.
+
+    The trace does not show where a change is among other entries. It is put first, because that permits the most.
+    """
+    term = leader.current_term
+    changes = node.changes
+    count = grown - node.proposed
+    if count == len(changes) + 1 and leader.log.term_at(leader.log.last) == term:
+        changes = (*changes, ())  # neither the end of joint consensus nor ConfChangeUpdateNode is recorded
+    elif grown and 0 <= count < len(changes):
+        changes = changes[len(changes) - count :]  # the library has dropped the earlier proposals for their size
+    if count != len(changes):
+        proposed = counted(node.proposed + len(changes), "entry", "entries")
+        raise StepViolation("ClientRequest", f"the log grows by {grown}, but the proposal has {proposed}")
+    return [LogEntry(term, change) for change in changes] + [LogEntry(term)] * node.proposed
+
+
+HANDLERS: dict[str, Callable[[EtcdTraceValidator, EtcdEvent, EtcdServer], list[Alternative]]] = {
+    INIT_STATE: lambda validator, event, node: (
+        node.alternatives
+    ),  # never called: `_judge` handles the start of a server
+    "BecomeFollower": EtcdTraceValidator._become_follower,
+    "BecomeCandidate": EtcdTraceValidator._become_candidate,
+    "BecomeLeader": EtcdTraceValidator._become_leader,
+    "Commit": EtcdTraceValidator._commit,
+    "Replicate": EtcdTraceValidator._propose,
+    "ChangeConf": EtcdTraceValidator._propose,
+    "ApplyConfChange": EtcdTraceValidator._apply_change,
+    "Ready": EtcdTraceValidator._ready,
+    "SendAppendEntriesRequest": EtcdTraceValidator._send,
+    "SendAppendEntriesResponse": EtcdTraceValidator._send,
+    "SendRequestVoteRequest": EtcdTraceValidator._send,
+    "SendRequestVoteResponse": EtcdTraceValidator._send,
+    "ReceiveAppendEntriesRequest": EtcdTraceValidator._receive,
+    "ReceiveAppendEntriesResponse": EtcdTraceValidator._receive,
+    "ReceiveRequestVoteRequest": EtcdTraceValidator._receive,
+    "ReceiveRequestVoteResponse": EtcdTraceValidator._receive,
+}

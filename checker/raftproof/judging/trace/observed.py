@@ -1,0 +1,489 @@
+"""A step of another implementation: its actions, and every guard from which it deviates.
+
+A false guard is reported, and the action is taken anyway, so that the rest of the step is judged, too.
+"""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from raftproof.judging.trace.guards import UNCHANGED
+from raftproof.judging.trace.members import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
+from raftproof.judging.trace.safety import require_known
+from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
+from raftproof.oracle.inference import (
+    FROM_LEADER,
+    Content,
+    LeaderNotice,
+    apply_for,
+    apply_reported,
+    has_appended,
+    infer_actions,
+    is_term_received,
+    unexplained_values,
+)
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
+from raftproof.oracle.steps import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
+
+QUORUM = "a quorum of its configuration agrees"
+
+WAIVED_FOR_A_SOLE_VOTER = {
+    "the entry is from the leader's current term",
+    "where changes count at once, an entry of the leader's term is committed",
+}
+
+CONSEQUENCES = {
+    "the leader has the entry": ("the entry is from the leader's current term", QUORUM),
+    "the entries are a part of its log": ("append_prev_term", "append_entry"),
+    "its log lacks the entry before the new ones": ("it deletes only the conflicting suffix, if anything",),
+    "term of a message": ("append_term",),
+    "term": ("vote",),
+}
+"""For each false guard or wrong value, the later checks of the same action that it makes meaningless."""
+
+
+def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
+    """Return whether the log `after` can occur while a follower with the log `before` is handling `append`.
+
+    The follower is assumed to change one entry at a time. It first deletes its conflicting entries, starting from the
+    end, and then appends the new entries in order.
+    """
+    entries = append.entries
+    has_previous = before.term_at(entries.start) == append.prev_term
+    first_changed = before.first_difference(entries) if has_previous else entries.start
+    if first_changed > entries.last or after.last < first_changed - 1:
+        return False
+    if after == before.cut(after.last):
+        return after.last < before.last
+    return has_previous and after == before.cut(first_changed - 1).followed_by(
+        entries.part(first_changed - 1, after.last)
+    )
+
+
+class ObservedStep(ActionSequence):
+    """The actions that explain a reported step. `log` is the reported log.
+
+    Some steps deviate from the action that they resemble, although other actions of the specification have the same
+    effect. The methods below take those other actions, and report a harmless deviation under a separate guard name.
+    Common designs are not reported at all; docs/reference/guards.md explains why each is safe.
+    """
+
+    __slots__ = ("_before", "_consequences", "_log", "_step")
+
+    def __init__(
+        self, actions: ActionEvaluator, step: TraceStep, before: SpecServer, log: SpecLog, deviate: OnDeviation
+    ) -> None:
+        ActionSequence.__init__(self, actions, step.server, before, deviate)
+        self._step = step
+        self._before = before
+        self._log = log
+        self._consequences: tuple[tuple[int, str], ...] = ()
+        """The guards to suppress because an earlier guard was false, each with its action's position in `taken`."""
+
+    def deviate(self, violation: StepViolation) -> None:
+        position = len(self.taken)
+        if (position, violation.guard) in self._consequences or self._is_waived(violation):
+            return
+        self._consequences += tuple((position, guard) for guard in CONSEQUENCES.get(violation.guard, ()))
+        if not self._rests_on_reported_counts(violation):
+            super().deviate(self._narrowed(violation))
+
+    def _end_trial(self, violation: StepViolation) -> None:
+        if not self._is_waived(violation):
+            raise violation
+
+    def start(self, is_first: bool, closed_term: int) -> None:
+        """Take the actions of a server that starts or restarts.
+
+        In the same step, the server may begin an election. If it is the sole voter, it may also win that election.
+        It may resume its campaign in a term after `closed_term`: see `ServerPast`.
+        """
+        state = self._step.state
+        has_next_term = state.term == self.now.current_term + 1
+        is_sole = is_sole_voter(self.n, self.now, self._actions.when_appended)
+        goes_on = has_next_term or (is_sole and state.role in ("candidate", "leader"))
+        if not is_first:
+            self._restart(goes_on)
+            is_same_campaign = state.role == "candidate" and state.term == self.now.current_term
+            is_open = state.term > closed_term or may_lead_unelected(self.n, self.now, self._actions.when_appended)
+            if is_same_campaign and is_open and self.now.voted_for == self.n and not self.now.is_vote_kept:
+                self._resume_campaign()
+        if goes_on:
+            infer_actions(self, self._step, None, self._log)
+
+    def _restart(self, goes_on: bool) -> None:
+        """Take Restart, with the earliest configuration that equals the reported members.
+
+        Later configuration changes are applied when a step needs them.
+        """
+        state = self._step.state
+        kept = self._log.cut(state.last).common_with(self.now.log)
+        if self.now.leader and kept < self.now.log.last and self.allows(lambda trial: trial.lose_entries(kept)):
+            self.lose_entries(kept)
+            # Others may have the lost entries, so not even a sole voter may lead this term again.
+            self.now = replace(self.now, acknowledged=TermIndex(self.now.current_term))
+        now = self.now
+        if now.commit_index < state.commit and self._may_commit_alone():
+            self.now = replace(now, commit_index=min(state.commit, now.log.last))
+        first = now.configurations[0]
+        possible = [first]
+        if not self._actions.when_appended:
+            possible += [AppliedConfiguration(index, members) for index, members in now.log.changes]
+        start = next((each for each in possible if each.members == state.configuration), first)
+        commits_as_leader = goes_on and state.role == "leader"
+        commit = min(state.commit, self.now.commit_index) if commits_as_leader else state.commit
+        self.restart(commit, start.index, start.members)
+
+    # Designs that are no deviation
+
+    def _is_waived(self, violation: StepViolation) -> bool:
+        """Return whether a false guard belongs to a known safe design. `self.now` is the state before the action."""
+        guard = violation.guard
+        if guard == "some server has started an election in that term":
+            return self._has_begun_an_election()
+        if guard == "it is a voter":
+            return self._abstains()
+        if guard == "the previous change is settled":
+            return self._actions.when_appended and self._may_commit_alone()
+        return guard in WAIVED_FOR_A_SOLE_VOTER and self._may_commit_alone()
+
+    def _may_commit_alone(self) -> bool:
+        return may_commit_alone(self.n, self.now, self._actions.when_appended)
+
+    def _has_begun_an_election(self) -> bool:
+        """Return whether the server starts an election in the next term without recording a vote for itself.
+
+        That happens if it crashed before it wrote its vote, or if it is the sole voter and so needs no vote.
+        """
+        step = self._step
+        if step.state.term != self._before.current_term + 1 or step.state.vote not in (None, self._before.voted_for):
+            return False
+        is_silent = step.state.role == "follower" and step.message is None and not step.sends
+        return is_silent or is_sole_voter(self.n, self.now, self._actions.when_appended)
+
+    def _abstains(self) -> bool:
+        """Return whether the server starts an election without voting for itself, and is possibly not a voter."""
+        state = self._step.state
+        if state.role != "candidate" or state.vote is not None or is_term_received(self._step):
+            return False
+        return may_be_no_voter(self.n, self.now, self._actions.when_appended)
+
+    def _resume_campaign(self) -> None:
+        """Make a restarted server a candidate again. It may have stored the votes that it had received."""
+        self._campaign_in_current_term()
+        if self._before.candidate and self._before.current_term == self.now.current_term:
+            self.now = replace(self.now, votes_granted=self._before.votes_granted)
+
+    def _campaign_in_current_term(self) -> None:
+        """Take Timeout as if the server entered its term now, so that the guards about its members are checked."""
+        self.now = replace(self.now, current_term=self.now.current_term - 1)
+        apply_for(ActionSequence.time_out, self, self._step, self._log)
+        self.time_out()
+
+    def delete_divergent_entries(self, contents: Iterable[Content]) -> None:
+        """Explain the shorter log of a follower, if one of `contents` is a message from its leader without entries."""
+        state = self._step.state
+        last = self._log.last
+        if state.role in ("candidate", "leader") or last >= self.now.log.last or self._log != self.now.log.cut(last):
+            return
+        notices = (content for content in contents if type(content) is LeaderNotice and content.term == state.term)
+        notice = next(notices, None)
+        if notice is None:
+            return
+        if state.term > self.now.current_term:
+            self.update_term(state.term)
+        term = self.now.log.term_at(last + 1)
+        if not notice.lacks(last + 1, term):
+            reason = f"it deletes entry {last + 1} of term {term}, which its leader also has"
+            self.deviate(StepViolation("RefuseAppendEntries", reason, "the leader lacks the deleted entries"))
+        self.truncate(last)
+        self._note_last_entry(is_late=True)
+
+    def store_part_of(self, contents: Iterable[Content]) -> None:
+        """Explain the log of a follower that crashed after it had stored only part of a message.
+
+        `contents` describes the messages that the follower may have been handling. If none of them fits the reported
+        log, no action is taken.
+        """
+        term, log = self._step.state.term, self._log
+        if term < self.now.current_term or (self.now.leader and term == self.now.current_term):
+            return
+        appends = (content for content in contents if type(content) is Append and content.term == term)
+        append = next((append for append in appends if is_partly_stored(append, self.now.log, log)), None)
+        if append is None:
+            return
+        if term > self.now.current_term:
+            self.update_term(term)
+        self.follow_leader(append)
+        if log.common_with(self.now.log) < log.last:  # the leader could have sent this shorter message
+            self.handle(replace(append, entries=append.entries.cut(log.last), commit=0))
+        else:
+            self.truncate(log.last)
+            self._note_last_entry(is_late=True)
+
+    def count_unreported_vote(self, messages: Iterable[Message]) -> None:
+        """Count the votes in `messages` for a candidate that won its election and crashed in the same step.
+
+        The trace does not report the deciding vote, but the entries that the server wrote before the crash show that it
+        had won.
+        """
+        if not (self.now.candidate and has_appended(self, self._step, self._log)):
+            return
+        for message in messages:
+            if type(message) is RequestVoteResponse and message.granted:
+                self.count_vote(message.sender, message.term)
+
+    def update_term(self, term: int) -> None:
+        if self._step.state.votes is None:  # a follower that leads must not be credited with the votes of an old term
+            self.now = replace(self.now, votes_granted=frozenset())
+        if not self._abstains():
+            super().update_term(term)
+            self._actions.reached.add(term)  # only the first server in a term can have skipped to it
+            return
+        if self.now.current_term < term - 1:
+            super().update_term(term - 1)
+        apply_for(ActionSequence.time_out, self, self._step, self._log)
+        self.time_out()
+        self.now = replace(self.now, voted_for=None, votes_granted=frozenset())
+
+    def lead_as_follower(self) -> None:
+        """Make a sole voter a candidate in its current term, as if it had entered that term by Timeout."""
+        before = self.now
+        if not may_lead_unelected(self.n, before, self._actions.when_appended):
+            return
+        self._campaign_in_current_term()
+        if self._step.state.vote != self.n and before.voted_for != self.n:
+            self.now = replace(
+                self.now, voted_for=before.voted_for, is_vote_kept=before.is_vote_kept, is_vote_implied=True
+            )
+
+    def append_entry(self, entry: LogEntry) -> None:
+        super().append_entry(entry)
+        if self.now.has_late_entry:
+            self._note_last_entry(is_late=entry.term != self.now.current_term)
+
+    def _note_last_entry(self, is_late: bool) -> None:
+        """Record whether the last entry was stored after its term had ended. This matters only for a sole voter."""
+        now = self.now
+        is_late = is_late and now.commit_index < now.log.last and is_sole_voter(self.n, now, when_appended=True)
+        if is_late != now.has_late_entry:
+            self.now = replace(now, has_late_entry=is_late)
+
+    # Steps that other actions explain
+
+    def time_out(self) -> None:
+        if self.now.leader:
+            self.deviate(StepViolation("Timeout", 'the guard "it does not lead" is false', "steps aside first"))
+            self.take("StepAside")
+        super().time_out()
+
+    def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
+        """Vote for `candidate`. A repeated vote needs no action, because the network could also duplicate the vote."""
+        if self.now.is_vote_implied:
+            reason = f"it has led term {self.now.current_term}, and votes for {candidate} in it"
+            self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another candidate"))
+        is_repeated = self.now.voted_for == candidate and not self.now.is_vote_kept
+        if is_repeated and not self.allows(lambda trial: trial.vote(candidate, term, index, last_term)):
+            reason = "it repeats its vote for a request that is too old, or whose log is behind"
+            self.deviate(StepViolation("HandleRequestVote", reason, "repeated"))
+        else:
+            super().vote(candidate, term, index, last_term)
+
+    def count_vote(self, voter: str, term: int) -> None:
+        """Count a vote, even if the server is a follower.
+
+        A follower that becomes leader deviates from the specification, but it may still have a quorum of votes.
+        """
+        now = self.now
+        if term == now.current_term and not (now.candidate or now.leader):
+            self.now = replace(now, votes_granted=now.votes_granted | {voter})
+        super().count_vote(voter, term)
+
+    def refuse_entries(self, append: Append, last: int) -> None:
+        """Refuse entries. A refusal that deletes nothing needs no action, because it is like losing the message."""
+        if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
+            reason = "it rejects entries although its log contains the preceding entry"
+            self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
+        else:
+            deletes = last < self.now.log.last
+            super().refuse_entries(append, last)
+            if deletes:
+                self._note_last_entry(is_late=True)
+
+    def handle(self, append: Append) -> None:
+        """Handle AppendEntries, even if the reported commit index is not the one that the message implies.
+
+        A different message could have produced the reported commit index. A leader may send entries from any point of
+        its log, together with any commit index up to its own.
+        """
+        commit = self._step.state.commit
+        specified = append.commit if append.commit < append.entries.last else append.entries.last
+        if self.now.commit_index <= commit < specified:
+            reason = f"the message commits up to {specified}, but the commit index is {commit}"
+            # A follower that already has a snapshot's entries may just acknowledge them (Raft paper, Figure 13, 6).
+            if type(self._step.message) is not InstallSnapshot or append.entries:
+                self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
+            append = replace(append, commit=commit)
+        before = self.now.log
+        super().handle(append)
+        log = self.now.log
+        if log is not before:
+            self._note_last_entry(is_late=log.term_at(log.last) != append.term)
+        if self.now.commit_index >= commit:
+            return
+        heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
+        if commit <= min(heard, self.acknowledged_in(append.term), log.last):
+            reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
+            self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
+            super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
+
+    def note_commit(self, append: Append) -> None:
+        """Remember the commit index in a message of the leader, even if the server cannot use it yet."""
+        heard = TermIndex(append.term, append.commit)
+        if append.term == self.now.current_term and heard > self.now.leader_commit:
+            self.now = replace(self.now, leader_commit=heard)
+
+    def note_matching_entries(self, append: Append) -> None:
+        """Record how far the log matches the leader's message.
+
+        The server may acknowledge these entries only in a later step.
+        """
+        now = self.now
+        if append.term != now.current_term or now.role != "follower":
+            return
+        entries = append.entries
+        last_term = entries.term_at(entries.last) or append.prev_term
+        matches = entries.last <= now.log.last and now.log.term_at(entries.last) == last_term
+        known = TermIndex(append.term, max(entries.last if matches else 0, now.commit_index))
+        self.now = replace(now, acknowledged=max(now.acknowledged, known))
+
+    # The reported state
+
+    def is_explained(self) -> bool:
+        """Return True if the actions lead to the reported state, so that `compare` has nothing to do."""
+        state = self._step.state
+        now = self.now
+        return (
+            now.current_term == state.term
+            and now.voted_for == state.vote
+            and now.leader == (state.role == "leader")
+            and now.candidate == (state.role == "candidate")
+            and now.commit_index == state.commit
+            and now.log.last == state.last
+            and (now.log is self._log or now.log == self._log)
+            and (state.configuration is None or state.configuration == now.configuration)
+        )
+
+    def compare(self, leader_log: SpecLog | None) -> None:
+        """Report each value that the actions do not explain, and continue from the reported state.
+
+        `leader_log` is the log of the current term's leader. Raises UnknownStateError if the server reports entries
+        that the trace has not shown.
+        """
+        state = self._step.state
+        log = self._log
+        self._keep_vote()
+        unexplained = [one for one in unexplained_values(self, state, log) if one.guard != "configuration"]
+        for violation in unexplained:
+            self.deviate(violation)
+        if state.last > log.last and not unexplained:
+            self.deviate(self.mismatch("log", self.now.log, log))
+        require_known(self._step, log)
+        if unexplained:
+            self._take_over(log.cut(state.last), leader_log)
+        apply_reported(self, self._step, self.now.log)
+        # The reported members are never adopted, because quorums must always follow from the log.
+        members = self.now.configuration
+        if state.configuration is not None and state.configuration != members:
+            violation = self.mismatch("configuration", members, state.configuration)
+            is_harmless = members.has_voters_of(state.configuration)
+            self.deviate(StepViolation("Apply", violation.reason, "learners") if is_harmless else violation)
+
+    def _keep_vote(self) -> None:
+        """Adopt a vote that the server kept from an earlier term. The server must not send it in this term."""
+        vote = self._step.state.vote
+        is_newer = self.now.current_term > self._before.current_term
+        if is_newer and self.now.voted_for is None and vote is not None and vote == self._before.voted_for:
+            self.deviate(StepViolation("UpdateTerm", f"it keeps its vote for {vote} in a newer term", "keeps vote"))
+            self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
+
+    def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
+        """Return whether `violation` is about a missing quorum, although the reported counts do form a quorum.
+
+        The counts are the votes or the match indexes. Wrong counts are already a deviation of their own, so the missing
+        quorum need not be reported as well.
+        """
+        state = self._step.state
+        now = self.now
+        if violation.guard != QUORUM or state.role != "leader":
+            return False
+        if violation.action == "BecomeLeader":
+            return now.configuration.is_quorum(now.votes_granted | (state.votes or frozenset()))
+        claimed = {server for server, index in (state.match or {}).items() if index >= state.commit}
+        return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
+
+    def _narrowed(self, violation: StepViolation) -> StepViolation:
+        """Return `violation`, renamed to a more specific guard if the step fits a known design.
+
+        Users can then allow that design without allowing other violations of the original guard.
+        """
+        state = self._step.state
+        now = self.now
+        received = type(self._step.message)
+        match violation.action, violation.guard:
+            case "Restart", "role" if self._before.leader and state.role == "leader" and state.term == now.current_term:
+                return StepViolation(violation.action, violation.reason, "leads on")
+            case "Restart", "last index" if state.last > now.log.last and self._log.cut(now.log.last) == now.log:
+                return StepViolation(violation.action, violation.reason, "longer log")
+            case "HandleRequestVote", "vote" if received is not RequestVote:
+                return StepViolation(UNCHANGED, violation.reason, "vote")
+            case "HandleAppendEntries", "log" | "last index" if received not in FROM_LEADER:
+                return StepViolation(UNCHANGED, violation.reason, "log")
+            case "AdvanceCommitIndex", "a quorum of its configuration agrees":
+                members = now.configuration_at(now.log.last_change(state.commit))
+                if members is not None and members.is_quorum(now.matching(state.commit) | {self.n}):
+                    return StepViolation(
+                        violation.action, f"{violation.reason}; a quorum of {members} does", "members of entry"
+                    )
+        return violation
+
+    def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
+        """Adopt the reported state. Facts that the report does not include are kept where they still apply."""
+        state = self._step.state
+        now = self.now
+        is_same_term = state.term == now.current_term
+        is_leader = state.role == "leader"
+        own_vote = frozenset([self.n] if state.vote == self.n else [])
+        votes = now.votes_granted if is_same_term else frozenset()
+        applied = log.last_change(min(now.applied, log.common_with(now.log)))
+        acknowledged = log.common_with(leader_log) if leader_log else 0
+        self._actions.reached.add(state.term)
+        server = SpecServer(
+            current_term=state.term,
+            voted_for=state.vote,
+            log=log,
+            candidate=state.role == "candidate",
+            leader=is_leader,
+            commit_index=state.commit,
+            votes_granted=votes | own_vote,
+            match_index=self._match_after(log),
+            applied=applied,
+            configuration=log.change_at(applied) or now.first_configuration,
+            configurations=now.configurations[:1],
+            acknowledged=max(now.acknowledged, TermIndex(state.term, acknowledged)),
+            leader_commit=now.leader_commit,
+            is_vote_kept=now.is_vote_kept and state.vote == now.voted_for,
+            is_vote_implied=now.is_vote_implied and is_same_term,
+        )
+        self.now = self._actions.configured(server)
+        self._note_last_entry(is_late=now.has_late_entry or log != now.log)
+
+    def _match_after(self, log: SpecLog) -> tuple[tuple[str, int], ...]:
+        """Return the match indexes that are still valid. They are kept only if the server still leads the same term."""
+        state = self._step.state
+        for known in (self.now, self._before):
+            if known.leader and state.role == "leader" and known.current_term == state.term:
+                return known.match_index
+        return ((self.n, log.last),)

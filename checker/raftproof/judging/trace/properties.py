@@ -1,0 +1,425 @@
+"""The safety properties of Raft, checked from observed states and messages alone.
+
+These checks do not depend on the specification's actions, so they also find violations after a deviation.
+`raftspec.properties` names and defines the properties.
+
+A vote or an acknowledgement binds a server only once it is sent: until then no other server relies on it, and a crash
+may undo it.
+"""
+
+from collections import OrderedDict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted
+from raftproof.judging.trace.network import MAX_REMEMBERED
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.inference import FROM_LEADER
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.server import SpecServer, TermIndex
+from raftspec import properties
+
+
+class Vote(msgspec.Struct, frozen=True, gc=False):
+    """A vote that a server has sent."""
+
+    term: int
+    candidate: str
+
+
+class Acknowledged(msgspec.Struct, frozen=True, gc=False):
+    """The entries that a server has acknowledged, and so must keep."""
+
+    term: int
+    """The latest term in which it has acknowledged entries."""
+    last: int
+    """The last index that it has acknowledged in this term. The leader of the term may count on these entries."""
+    log: SpecLog
+    """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
+
+
+class LedTerm(msgspec.Struct, frozen=True, gc=False):
+    """A term that a server has led, and its latest log as the leader of this term."""
+
+    term: int
+    log: SpecLog
+
+
+class EntryId(msgspec.Struct, frozen=True, gc=False):
+    """The index and the term of an entry. By Log Matching, they determine its content."""
+
+    at: int
+    term: int
+
+
+NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=SpecLog())
+
+
+class SafetyMonitorState(NamedTuple):
+    """The facts about a server's earlier steps that the safety properties need for its later ones."""
+
+    vote: Vote | None = None
+    acknowledged: Acknowledged = NOTHING_ACKNOWLEDGED
+    must_keep: int = 0
+    applied: int = 0
+
+
+class SafetyProperties:
+    """Checks the safety properties against a cluster's earlier steps. Methods raise StepViolation for a violation."""
+
+    def __init__(self) -> None:
+        # By server. Only the latest fact of each kind is kept, so that memory does not grow with the trace.
+        self._logs: dict[str, SpecLog] = {}
+        self._votes: dict[str, Vote] = {}
+        self._acknowledged: dict[str, Acknowledged] = {}
+        self._led_terms: dict[str, LedTerm] = {}
+        self._commits: dict[str, TermIndex] = {}
+        """The highest commit index, and the term in which the server first had it."""
+        self._must_keep: dict[str, int] = {}
+        """The entries up to this index were committed. A restart may lower the commit index, but must keep them."""
+        self._applied: dict[str, int] = {}
+        """The number of entries in the state machine."""
+
+        # Facts about the whole cluster
+        self._leaders: dict[int, str] = {}
+        """The leader of each term."""
+        self._last_sent: dict[int, int] = {}
+        """For each term, the last index that its leader has sent. Only tracked in traces with pending writes."""
+        self._committed = SpecLog()
+        """The longest log that any server has committed."""
+        self._members: dict[EntryId, msg.TraceConfiguration] = {}
+        self._data = OrderedDict[EntryId, str]()
+        self._highest_forgotten = 0
+        """The highest index whose data was dropped from `_data`."""
+
+    @property
+    def committed(self) -> SpecLog:
+        return self._committed
+
+    def find_gaps(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:
+        """Yield the reasons why the properties may hold only because the trace shows too little."""
+        if not self._leaders:
+            yield "no leader was elected"
+        elif self._committed.last <= initial_entries:
+            yield "no leader committed an entry"
+        if silent_servers:
+            servers = "servers" if len(silent_servers) > 1 else "server"
+            yield f"nothing was recorded for {servers} {', '.join(sorted(silent_servers))}"
+
+    def state_of(self, server: str) -> SafetyMonitorState:
+        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        return SafetyMonitorState(
+            self._votes.get(server), acknowledged, self._must_keep.get(server, 0), self.applied_by(server)
+        )
+
+    def restore(self, server: str, safety: SafetyMonitorState) -> None:
+        """Load the monitor state of `server`, so that checking can continue after steps that were judged elsewhere."""
+        if safety.vote is not None:
+            self._votes[server] = safety.vote
+        self._acknowledged[server] = safety.acknowledged
+        self._must_keep[server] = safety.must_keep
+        self._applied[server] = safety.applied
+
+    def check(
+        self,
+        server: str,
+        before: SpecServer,
+        after: SpecServer,
+        sends: Sequence[msg.Message] = (),
+        starts: bool = False,
+    ) -> None:
+        """Check one step of `server`. `starts` is true if the step is a start, or a restart after a crash."""
+        acknowledges = False
+        for message in sends:
+            kind = type(message)
+            if kind is msg.AppendEntriesResponse or kind is msg.Fetch:
+                acknowledges = True
+            elif kind in FROM_LEADER:
+                self._check_leader(server, message.term)
+            elif kind is msg.RequestVote and after.voted_for and message.term == after.current_term:
+                self._check_vote(server, message.term, after.voted_for)
+            elif type(message) is msg.RequestVoteResponse and message.granted:
+                self._check_vote(server, message.term, message.to)
+        self._check_state(server, before, after, starts)
+        if acknowledges:
+            for message in sends:
+                if (index := msg.acknowledged_index(message)) is not None:
+                    self._check_acknowledgement(server, message.term, index, after.log)
+
+    def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
+        term = after.current_term
+        commit = after.commit_index
+        if term < before.current_term:
+            raise violation(properties.TERMS_NEVER_GO_BACK, f"its term went back from {before.current_term} to {term}")
+        vote = self._votes.get(server)
+        if vote is not None and vote.term == term and vote.candidate != after.voted_for:
+            self._check_vote(server, term, after.voted_for)
+        if after.log is not before.log:
+            self._check_entries_kept(server, before, after, starts)
+            self._check_log_matching(server, after.log)
+        if commit < before.commit_index and not starts:
+            reason = f"its commit index went back from {before.commit_index} to {commit}"
+            raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, reason)
+        if after.leader:
+            led = self._led_terms.get(server)
+            if led is None or led.term != term:
+                self._check_leader(server, term)
+                self._led_terms[server] = LedTerm(term, after.log)
+                self._check_complete(server, self._commits)
+            elif led.log is not after.log:
+                self._led_terms[server] = LedTerm(term, after.log)
+        if commit > before.commit_index:
+            self._check_committed(server, after, before.commit_index)
+            self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
+
+    def lose_unsynced(self, server: str, kept: int = 0) -> None:
+        """Allow `server` to restart without its committed entries after `kept`, because a step was not durable."""
+        self._must_keep[server] = min(kept, self._must_keep.get(server, 0))
+
+    def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
+        """Allow `server` to restart from its disk. Return the state `before`, minus whatever a crash may lose.
+
+        The term may decrease, but not below a term in which the server has voted or acknowledged entries. The commit
+        index is reset, because the entries that the server has committed may be stored only on other servers' disks.
+        """
+        self.lose_unsynced(server)
+        vote = self._votes.get(server)
+        promised = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
+        term = min(before.current_term, max(promised, after.current_term))
+        if server in self._led_terms and self._led_terms[server].term > term:
+            del self._led_terms[server]
+            self._forget_unsent(server, term)
+        return replace(before, current_term=term, commit_index=0)
+
+    def note_sent(self, message: msg.AppendEntries) -> None:
+        """Record how far the leader of the message's term has sent its log. Only `lose_pending_writes` needs this."""
+        last = message.prev_index + len(message.entries)
+        self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
+
+    def _forget_unsent(self, server: str, after_term: int) -> None:
+        """Forget the entries that `server` created as leader but never sent, in all terms after `after_term`.
+
+        The server has lost these terms in a crash, so it may lead them again. It is then bound only by the entries that
+        another server may have received. If it sent no AppendEntries in a term, any server may lead that term.
+        """
+        for known in (self._data, self._members):
+            for entry in [each for each in known if each.term > after_term]:
+                if self._leaders.get(entry.term) == server and entry.at > self._last_sent.get(entry.term, 0):
+                    del known[entry]
+        for term in [each for each, leader in self._leaders.items() if leader == server and each > after_term]:
+            if term not in self._last_sent:
+                del self._leaders[term]
+
+    def log_of_leader(self, term: int) -> SpecLog | None:
+        """Return the log of the leader of `term`, or None if that leader is unknown or has since led a later term."""
+        led = self._led_terms.get(self._leaders.get(term, ""))
+        return led.log if led is not None and led.term == term else None
+
+    # Elections
+
+    def _check_vote(self, server: str, term: int, candidate: str | None) -> None:
+        """Check that a server votes once in a term, and never forgets its vote."""
+        latest = self._votes.get(server)
+        if latest is not None and term == latest.term and candidate == latest.candidate:
+            return
+        if latest is not None and term < latest.term:
+            reason = f"it voted in term {latest.term}, and now votes in the earlier term {term}"
+            raise violation(properties.TERMS_NEVER_GO_BACK, reason)
+        if latest is not None and term == latest.term:
+            reason = f"it voted for server {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
+            raise violation(properties.ONE_VOTE_PER_TERM, reason)
+        if candidate is not None:
+            self._votes[server] = Vote(term, candidate)
+
+    def _check_leader(self, server: str, term: int) -> None:
+        first = self._leaders.setdefault(term, server)
+        if first != server:
+            raise violation(properties.ELECTION_SAFETY, f"servers {first} and {server} both lead term {term}")
+
+    # Logs
+
+    def _check_entries_kept(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
+        """Check that a changed log keeps its committed and acknowledged entries, and that a leader deletes nothing."""
+        log = after.log
+        kept = log.common_with(before.log)
+        committed = self._must_keep.get(server, 0)
+        if kept < committed:
+            reason = f"it lost a committed entry: its log was {before.log}, committed up to index {committed}"
+            raise violation(properties.APPLIED_ENTRIES_STAY, reason)
+        leads_on = before.leader and after.leader and before.current_term == after.current_term
+        if leads_on and kept < before.log.last:
+            raise violation(properties.LEADER_APPEND_ONLY, f"the leader's log changed from {before.log} to {log}")
+
+        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        kept = log.common_with(acknowledged.log)
+        if kept < acknowledged.log.last:
+            # Only a later leader may replace acknowledged entries: neither a crash, nor the leader that counts on them.
+            if starts or (acknowledged.term == after.current_term and kept < acknowledged.last):
+                reason = f"it acknowledged {acknowledged.log}, but its log is now {log}"
+                raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+            self._acknowledged[server] = replace(acknowledged, log=acknowledged.log.cut(kept))
+
+    def _check_log_matching(self, server: str, log: SpecLog) -> None:
+        for other, theirs in self._logs.items():
+            if other != server and (index := log.match_after_difference(theirs)):
+                reason = f"its log and that of server {other} agree at index {index}, but differ at an earlier index"
+                raise violation(properties.LOG_MATCHING, reason)
+        self._logs[server] = log
+
+    def _check_acknowledgement(self, server: str, term: int, index: int, log: SpecLog) -> None:
+        """Check that a server stores the entries that it acknowledges, and that they match the log of the leader."""
+        theirs = self.log_of_leader(term) or log
+        if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
+            reason = f"it acknowledges entry {index}, but its log is {log}"
+            raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+        earlier = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        if earlier.term == term and index <= earlier.last and index <= earlier.log.last:
+            return
+        last = max(index, earlier.last) if earlier.term == term else index
+        self._acknowledged[server] = Acknowledged(term, last, log.cut(max(index, earlier.log.last)))
+
+    # Committed entries
+
+    def _check_committed(self, server: str, after: SpecServer, old_commit: int) -> None:
+        """Check the entries that a server has newly committed against those that any server has committed."""
+        log = after.log
+        commit = after.commit_index
+        if commit > log.last:
+            reason = f"entry {commit} is committed, but the log ends at {log.last}"
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        common = min(commit, self._committed.last)
+        different = log.first_difference(self._committed, old_commit, common)
+        if different <= common:
+            reason = (
+                f"the entry at {different} has term {log.term_at(different)}, but an entry of term "
+                f"{self._committed.term_at(different)} was committed there"
+            )
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        if commit > self._committed.last:
+            self._committed = log.cut(commit)
+        if server not in self._commits or commit > self._commits[server].index:
+            self._commits[server] = TermIndex(after.current_term, commit)
+            # A deposed leader can still commit after a later one was elected, so the known leaders are checked again.
+            for leader in self._led_terms:
+                self._check_complete(leader, [server])
+
+    def _check_complete(self, leader: str, servers: Iterable[str]) -> None:
+        """Check that `leader` has every entry that any of `servers` knew to be committed before the leader's term."""
+        led = self._led_terms[leader]
+        for server in servers:
+            commit = self._commits[server]
+            if commit.term < led.term and led.log.common_with(self._committed.cut(commit.index)) < commit.index:
+                reason = (
+                    f"server {server} committed entry {commit.index} in term {commit.term}, "
+                    f"but server {leader}, the leader of term {led.term}, is missing it"
+                )
+                raise violation(properties.LEADER_COMPLETENESS, reason)
+
+    # The state machine
+
+    def applied_by(self, server: str) -> int:
+        return self._applied.get(server, 0)
+
+    def check_applied(self, step: msg.TraceStep, after: SpecServer) -> None:
+        """Check that a state machine gets committed entries of its server's log, in order and each once."""
+        starts = step.event == "start"
+        if starts:
+            self._applied[step.server] = 0
+        if step.applied is None:
+            return
+        had = self.applied_by(step.server)
+        keep = step.applied.keep
+        last = keep + len(step.applied.entries)
+        may_restore = starts or isinstance(step.message, msg.InstallSnapshot)
+        if keep < had or (keep > had and not may_restore):
+            reason = f"the state machine has {counted(had, 'entry', 'entries')}, but continues after entry {keep}"
+            raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        if last > after.commit_index:
+            reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
+            raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        for index, entry in enumerate(step.applied.entries, keep + 1):
+            if entry.term != after.log.term_at(index) or entry.configuration != after.log.change_at(index):
+                logged = after.log.entry(index)
+                applied = LogEntry(entry.term, entry.configuration)
+                reason = f"at index {index}, it applies {applied}, but its log has {logged}"
+                raise violation(properties.STATE_MACHINE_SAFETY, reason)
+            data = self._data_of(EntryId(index, entry.term))
+            if entry.data != data:
+                reason = f"at index {index}, it applies {entry.data!r}, but its log has {data!r}"
+                raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        self._applied[step.server] = last
+
+    # The content of entries
+
+    def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
+        """Check that each of `entries` has the same content as any entry seen earlier with the same index and term.
+
+        The first entry has the index `prev + 1`. Raises StepViolation if the contents differ, and InconclusiveError if
+        the data of the earlier entry may have been forgotten.
+        """
+        for index, entry in enumerate(entries, prev + 1):
+            if not entry.term:  # judging cannot continue, because term 0 stands for a missing entry
+                reason = (
+                    f"entry {index} has term 0: its leader was never elected, or did not set the entry's term "
+                    "(if a sole voter leads term 0 by design, add 1 to every reported term)"
+                )
+                raise violation(properties.REFINES_THE_SPECIFICATION, reason)
+            entry_id = EntryId(index, entry.term)
+            if self._members.get(entry_id) != entry.configuration:
+                self._check_members(entry_id, entry.configuration)
+            if entry.data is not None and self._data.get(entry_id) != entry.data:
+                self._check_data(entry_id, entry.data)
+
+    def _data_of(self, entry: EntryId) -> str | None:
+        if entry not in self._data and entry.at <= self._highest_forgotten:
+            raise InconclusiveError(
+                f"entry {entry.at} is unknown, or was forgotten after {MAX_REMEMBERED:,} other entries"
+            )
+        return self._data.get(entry)
+
+    def _check_data(self, entry: EntryId, data: str) -> None:
+        known = self._data_of(entry)
+        if known is None:
+            self._data[entry] = data
+        elif known != data:
+            reason = f"entry {entry.at} of term {entry.term} is {data!r}, but was {known!r}"
+            raise violation(properties.LOG_MATCHING, reason)
+        if len(self._data) > MAX_REMEMBERED:
+            forgotten, _ = self._data.popitem(last=False)
+            self._highest_forgotten = max(self._highest_forgotten, forgotten.at)
+
+    def _check_members(self, entry: EntryId, members: msg.TraceConfiguration | None) -> None:
+        known = self._members.get(entry)
+        # Ordinary entries are too many to keep in `_members`, so they are looked up in the logs.
+        logs = (self._committed, *self._logs.values())
+        if known is not None or any(log.term_at(entry.at) == entry.term for log in logs):
+            reason = (
+                f"entry {entry.at} of term {entry.term} has the members {members or 'none'}, but had {known or 'none'}"
+            )
+            raise violation(properties.LOG_MATCHING, reason)
+        assert members is not None
+        self._members[entry] = members
+
+
+def violation(violated: properties.RaftProperty, reason: str) -> StepViolation:
+    return StepViolation(violated.name, reason)
+
+
+def check_installed(
+    snapshot: msg.InstallSnapshot, before: SpecServer, after: SpecServer, reported: msg.TraceConfiguration | None
+) -> None:
+    """Raise StepViolation if a server installs a snapshot whose voters differ from the committed configuration."""
+    members = snapshot.configuration
+    # A server that has the last entry of a snapshot may only advance its commit index.
+    is_installed = before.log.term_at(snapshot.index) != snapshot.index_term and snapshot.index <= after.commit_index
+    if members is None or not is_installed or reported not in (None, members):
+        return
+    committed = after.configuration_at(after.log.last_change(snapshot.index))
+    if committed is not None and not members.has_voters_of(committed):
+        reason = f"a snapshot installs the members {members} at {snapshot.index}, but {committed} were committed there"
+        raise violation(properties.STATE_MACHINE_SAFETY, reason)

@@ -1,0 +1,197 @@
+"""Check pending writes: a vote, an acknowledgement or a commit may rely only on data that is already on disk.
+
+A server with pending writes has two states. The in-memory state takes the actions of the specification as usual. The
+on-disk state follows later, and a restart returns to it. This module defines the guards that connect the two: each
+vote, acknowledgement and commit is a *promise*, which the disk must keep from then on. In addition, the disk must
+contain nothing that was not in memory before.
+
+The guards on the log come from the *queue model*, which is proved for every size. docs/design/disks.md derives that
+model from the specification. The model assumes that the term and the vote are written immediately, and that no write
+fails. For steps outside the model, the guards still point to the cause of a problem, but the verdict rests on the
+safety properties alone.
+"""
+
+from collections import deque
+from collections.abc import Iterator
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted
+from raftproof.judging.trace.guards import PENDING_WRITES
+from raftproof.judging.trace.past import MAX_STATES_WHILE_WRITING, PastState, ServerPast
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.inference import PRE_VOTES
+from raftproof.oracle.log import SpecLog
+from raftproof.oracle.server import SpecServer, TermIndex
+
+
+class Promise(msgspec.Struct, frozen=True):
+    """Others rely on a server to have this term or a later one, this vote in it, and its log up to `last`."""
+
+    term: int = 0
+    vote: str | None = None
+    last: int = 0
+
+    def joined(self, other: "Promise") -> "Promise":
+        later = max(self, other, key=lambda promise: (promise.term, promise.vote is not None))
+        return Promise(later.term, later.vote, max(self.last, other.last))
+
+
+class DiskPromises:
+    """Tracks one server's disk, its promises, and the past states that a pending write may contain."""
+
+    def __init__(self, first_term: int) -> None:
+        self._disk = SpecServer(first_term)
+        self._old_disk = self._disk
+        """The disk contents before the current step."""
+        self._promised = Promise()
+        self._past = deque[SpecServer](maxlen=MAX_STATES_WHILE_WRITING)
+        """The state before each new term and each truncation, since the last time that no write was pending."""
+        self._is_idle = True
+        self._has_failed = False
+
+    def begin_step(self, step: msg.TraceStep) -> None:
+        """Record the disk contents that this step reports. Raises MalformedStepError if the step is inconsistent."""
+        if self._is_idle and step.event in msg.WRITE_EVENTS:
+            raise MalformedStepError(f'the event "{step.event}" ends a write: expected "pending" in the step before')
+        if self._is_idle and step.event != "other":  # an "other" step may still belong to the last completed write
+            self._past.clear()
+        self._old_disk = self._disk
+        self._is_idle = not step.pending
+        self._has_failed = step.event == "fail" or (self._has_failed and step.event != "start")
+        if step.disk is not None:
+            self._disk = SpecServer(step.disk.term, step.disk.vote, log_after(self._disk.log, step.disk.log))
+
+    def after_crash(self, server: SpecServer) -> SpecServer:
+        """Return the state in which `server` restarts: its term, vote and log are those on its disk."""
+        disk = self._disk
+        has_heard_leader = server.acknowledged.term >= disk.current_term or disk.log != server.log
+        return replace(
+            server,
+            current_term=disk.current_term,
+            voted_for=disk.voted_for,
+            log=disk.log,
+            leader=False,
+            commit_index=min(server.commit_index, disk.log.common_with(server.log)),
+            acknowledged=TermIndex(disk.current_term if has_heard_leader else 0),
+            leader_commit=TermIndex(),
+        )
+
+    def forget_past(self) -> None:
+        """Forget the past states, because a crash discards all pending writes."""
+        self._past.clear()
+
+    def after_rollback(self, server: SpecServer, log: SpecLog) -> SpecServer:
+        """Return `server` after a failed write. A follower may drop a suffix that is uncommitted and not on disk."""
+        must_keep = max(server.commit_index, self._disk.log.common_with(server.log))
+        if server.role != "follower" or not must_keep <= log.last == log.common_with(server.log):
+            return server
+        acknowledged = TermIndex(server.acknowledged.term, min(server.acknowledged.index, log.last))
+        return replace(server, log=log, acknowledged=acknowledged)
+
+    def leave(self, before: SpecServer, after: SpecServer) -> None:
+        """Record that the in-memory state changes from `before` to `after`.
+
+        If a later leader has replaced entries, the server's promises no longer cover those entries.
+        """
+        if after.log is not before.log and (kept := after.log.common_with(before.log)) < before.log.last:
+            self._promised = replace(self._promised, last=min(self._promised.last, kept))
+            self._past.append(before)
+        elif before.current_term != after.current_term:
+            self._past.append(before)
+
+    def is_within_queue_model(self, step: msg.TraceStep) -> bool:
+        """Return whether the queue model covers `step`.
+
+        It does if the term and vote are on disk, no write has failed, and no message of an earlier term is sent.
+        """
+        state = step.state
+        is_written = (state.term, state.vote) == (self._disk.current_term, self._disk.voted_for)
+        is_late = any(0 < sent.term < state.term and not isinstance(sent, PRE_VOTES) for sent in step.sends)
+        return is_written and not (is_late or self._has_failed)
+
+    # The guards
+
+    def invented_state(self, *in_memory: SpecServer) -> Iterator[StepViolation]:
+        """Yield a violation if the disk holds a term, vote or log prefix that the server never had in memory."""
+        disk = self._disk
+        if disk is self._old_disk:
+            return
+        states = (*in_memory, self._old_disk, *self._past)
+        logs = (state.log for state in states)
+        terms = [each for each in states if each.current_term == disk.current_term]
+        if not any(disk.log.common_with(log) == disk.log.last for log in logs):
+            yield StepViolation(PENDING_WRITES, f"its disk has the log {disk.log}, which it never had", "invented")
+        elif not any(disk.voted_for in (None, each.voted_for) for each in terms):
+            vote = f"a vote for {disk.voted_for}" if disk.voted_for else "no vote"
+            reason = f"its disk has term {disk.current_term} and {vote}, which it never had"
+            yield StepViolation(PENDING_WRITES, reason, "invented")
+
+    def broken_promises(
+        self, step: msg.TraceStep, now: SpecServer, past: ServerPast, counted_itself: int
+    ) -> Iterator[StepViolation]:
+        """Yield a violation for each promise that the disk does not keep after a step.
+
+        `counted_itself` is the server's new commit index if the server had to count itself to reach a quorum. Otherwise
+        it is 0.
+        """
+        if step.disk is not None and (lack := self._lack(self._promised, now)):
+            yield StepViolation(
+                PENDING_WRITES, f"a disk write undoes something that the server had promised: {lack}", "taken back"
+            )
+            self._promised = Promise()
+        promises = [each for message in step.sends for each in self._promises_in(message, past.origin_of(message, now))]
+        if counted_itself:
+            promise = Promise(now.current_term, last=counted_itself)
+            promises.append(("commit", f"it counts itself to commit entry {counted_itself}", promise))
+        for guard, deed, promise in promises:
+            if lack := self._lack(promise, now):
+                yield StepViolation(PENDING_WRITES, f"{deed}, but {lack}", guard)
+            else:
+                self._promised = self._promised.joined(promise)
+
+    def _promises_in(self, message: msg.Message, origin: PastState) -> Iterator[tuple[str, str, Promise]]:
+        """If `message` makes a promise, yield the guard's key, a description for the report, and the promise."""
+        term = message.term
+        match message:
+            case msg.AppendEntriesResponse() | msg.Fetch() if index := msg.acknowledged_index(message):
+                promise = Promise(term, last=min(index, origin.kept))
+                yield "acknowledgement", f"it acknowledges entry {index} in term {term}", promise
+            case msg.RequestVoteResponse(granted=True):
+                yield "vote", f"it votes for {message.to} in term {term}", Promise(term, message.to)
+            case msg.RequestVote():
+                yield "campaign", f"it asks for votes in term {term}", Promise(term, origin.server.voted_for)
+            case msg.AppendEntries() | msg.Heartbeat() | msg.InstallSnapshot():
+                yield "lead", f"it acts as the leader of term {term}", Promise(term, origin.server.voted_for)
+
+    def _lack(self, promise: Promise, now: SpecServer) -> str:
+        """Describe how the disk fails to keep `promise`, or return "" if the disk keeps it."""
+        disk = self._disk
+        if disk.current_term < promise.term:
+            return f"its disk has term {disk.current_term}"
+        if disk.current_term == promise.term and promise.vote not in (None, disk.voted_for):
+            return f"its disk has {f'a vote for {disk.voted_for}' if disk.voted_for else 'no vote'}"
+        if disk.log.common_with(now.log) < promise.last:
+            return f"its disk has the log {disk.log}, not {now.log.cut(promise.last)}"
+        return ""
+
+
+def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
+    if change is None:
+        return log
+    if change.keep > log.last:
+        kept = counted(change.keep, "entry", "entries")
+        raise MalformedStepError(f"a disk keeps {kept} of a log that ends at {log.last}")
+    return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
+
+
+def own_count(name: str, before: SpecServer, leader: SpecServer) -> int:
+    """Return the leader's new commit index if the leader had to count itself to reach a quorum, and otherwise 0."""
+    others = leader.matching(leader.commit_index) - {name}
+    configurations = (before.configuration, leader.configuration)
+    needs_itself = not any(members.is_quorum(others) for members in configurations)
+    is_enough = any(members.is_quorum(others | {name}) for members in configurations)
+    return leader.commit_index if leader.commit_index > before.commit_index and needs_itself and is_enough else 0

@@ -1,0 +1,182 @@
+"""The data types of a narration. The web page receives them as JSON, and `web/static/types.d.ts` mirrors them.
+
+Steps are numbered from 1, and step 0 is the start. A *lane* is the position of a process in `Narration.lanes`.
+"""
+
+from typing import Literal, NamedTuple
+
+from msgspec import Struct, field
+
+from raftproof.common.wording import server_phrase
+
+COMMITTED_LANE = -1
+"""In a `Place`: the log of all entries that any server has ever committed."""
+
+WHOLE_SERVER = 0
+"""In a `Place`: the server itself, not one of its entries."""
+
+DOWN = "down"
+"""The role of a process that has crashed, or that the user of the explorer keeps down."""
+
+
+class ShownEntry(NamedTuple):
+    """A log entry, with its command in words."""
+
+    term: int
+    command: str
+
+
+class Place(NamedTuple):
+    """An entry that shows a fault, by its lane and its index in the log."""
+
+    lane: int
+    log_index: int = WHOLE_SERVER
+
+
+class ShownState(Struct, frozen=True, omit_defaults=True):
+    """The state of a process. `role` and `term` give its lane a width and a colour.
+
+    A Raft server has a `log`, which begins after index `offset`. Other processes have `fields` instead. The earlier
+    entries are in a snapshot if `has_snapshot`, and else left out only for lack of room.
+    """
+
+    role: str
+    term: int
+    vote: str = ""
+    log: tuple[ShownEntry, ...] = ()
+    offset: int = 0
+    commit: int = 0
+    fields: dict[str, str] | None = None
+    has_snapshot: bool = True
+
+    @property
+    def last(self) -> int:
+        return self.offset + len(self.log)
+
+    def entries(self) -> dict[int, ShownEntry]:
+        """Return the entries of the log by their indexes."""
+        return dict(enumerate(self.log, self.offset + 1))
+
+
+class ShownMessage(Struct):
+    """A message from lane `source` to lane `to`, sent in step `sent`. `term` gives it a colour."""
+
+    source: int
+    to: int
+    sent: int
+    term: int
+    text: str
+
+
+class Note(Struct):
+    """A fault of a step: the broken property, a title such as "Raft forbids this", the reason, and where to look."""
+
+    property: str
+    title: str
+    text: str
+    places: list[Place] = field(default_factory=list)
+
+
+class NarratedStep(Struct, omit_defaults=True):
+    """One step of one process. The texts leave out the name of the process, which is their subject.
+
+    Attributes:
+        text: The step as one would say it at a whiteboard: "votes for s1 in term 2".
+        input: The exact input: "receives RequestVote(term=2, ...) from s1". For own models, it equals `text`.
+        state: The state of the process after the step.
+        changes: The changed fields of the state, or the exception that the step raised.
+        effects: Other results, such as sent messages.
+        message: The position in `Narration.messages` of the message that is received or lost.
+        badge: A number to draw on the lane: the term of an election that the step wins.
+        is_key: Whether the step belongs in a summary.
+        is_minor: Whether the step has so little effect that the explorer need not offer it at first.
+        committed: All entries that any server has committed so far.
+        committed_offset: The number of entries that are omitted from the beginning of `committed`.
+        actions: The actions of the specification that the step consists of.
+        notes: The faults of the step; the most important one is first.
+        heading: The title of a part of the behaviour that begins with this step.
+        repeats: Whether the step belongs to a loop.
+    """
+
+    lane: int
+    kind: Literal["input", "receive", "crash", "loss", "outage"]
+    text: str
+    input: str
+    state: ShownState
+    changes: list[str] = field(default_factory=list)
+    effects: list[str] = field(default_factory=list)
+    message: int | None = None
+    badge: int | None = None
+    is_key: bool = False
+    is_minor: bool = False
+    committed: tuple[ShownEntry, ...] | None = None
+    committed_offset: int = 0
+    actions: list[str] = field(default_factory=list)
+    notes: list[Note] = field(default_factory=list)
+    heading: str = ""
+    repeats: bool = False
+
+
+class Cause(Struct):
+    """The first step that leaves the specification, if a property breaks only because of it, and a sentence on it."""
+
+    step: int
+    text: str
+
+
+class Narration(Struct):
+    """A behaviour in words.
+
+    Attributes:
+        title: The verdict, such as "Step 8 breaks Leader Completeness".
+        lanes: The names of the processes.
+        start: Their states before the first step.
+        messages: All messages in the order of sending, also those that never arrive.
+        explanation: Why the title is true, such as the entry that is lost.
+        stuck_run: For a liveness violation of Raft, indented lines on the run that follows the last step.
+        remarks: Further paragraphs.
+        footer: The origin of the behaviour: its bounds and rules, or its file.
+        skipped: The number of earlier steps that are left out.
+        properties: The description of each property that was checked in every step, by its name.
+        violated: A property that the whole behaviour violates, and no single step.
+        stay_down: The servers that take no part in the recovery at the end, even if no step crashes them.
+        recovery_start: The number of steps before that recovery. The messages that are then in flight are lost.
+    """
+
+    title: str
+    lanes: list[str]
+    start: list[ShownState]
+    steps: list[NarratedStep] = field(default_factory=list)
+    messages: list[ShownMessage] = field(default_factory=list)
+    explanation: str = ""
+    cause: Cause | None = None
+    remarks: list[str] = field(default_factory=list)
+    footer: str = ""
+    skipped: int = 0
+    properties: dict[str, str] = field(default_factory=dict)
+    violated: str = ""
+    stuck_run: list[str] = field(default_factory=list)
+    stay_down: list[str] = field(default_factory=list)
+    recovery_start: int | None = None
+
+    @property
+    def has_variables(self) -> bool:
+        """Whether the only lane is that of shared variables, which has no name."""
+        return self.lanes == [""]
+
+    def sentence(self, step: NarratedStep, text: str | None = None) -> str:
+        """Return the text of a step, or another one, after the name of its process."""
+        return f"{server_phrase(self.lanes[step.lane])} {step.text if text is None else text}".lstrip()
+
+    def mark_loop(self, start: int, heading: str) -> None:
+        """Mark the steps after the first `start` ones as a loop."""
+        for step in self.steps[start:]:
+            step.repeats = True
+        self.steps[start].heading = heading
+
+    def final_states(self) -> list[ShownState]:
+        """Return the state of each process after the last step."""
+        states = list(self.start)
+        for step in self.steps:
+            states[step.lane] = step.state
+        return states

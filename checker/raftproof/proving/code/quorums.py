@@ -1,0 +1,134 @@
+"""Chooses the quorums with which the given rules refine the specification.
+
+The choice need not be trusted, because the theorem Quorums proves that the chosen quorums overlap, and the theorems
+about steps prove that the code waits for such quorums.
+"""
+
+import ast
+import linecache
+from contextlib import suppress
+from functools import reduce
+from typing import Any
+
+from raftimpl.core.raft import Raft
+from raftproof.common.errors import UsageError
+from raftproof.proving.code.own_classes import trial_options
+from raftproof.proving.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
+from raftproof.proving.flexible_quorums import (
+    COMMIT_RULES,
+    FlexibleQuorums,
+    flexible_quorums,
+    overrides,
+    quorums_in,
+    trial_clusters,
+)
+from raftproof.proving.interpreter.calls import Interpreter
+from raftproof.proving.interpreter.path import SYMBOL, Effort, path
+from raftproof.proving.interpreter.source import class_member, definition_of, inside
+from raftproof.proving.interpreter.terms import Term, as_z3, if_else
+from raftproof.proving.interpreter.values import RecordValue, number
+from raftproof.proving.quorum.formulas.rule_text import RuleText
+from raftspec.quorum import greatest_index_held_by
+
+MAJORITY = VOTER_COUNT / 2 + 1
+
+
+def quorums_of(variant: type[Raft]) -> Quorums:
+    """Return the quorums for the proof: majorities, or flexible quorums if the rules count commits their own way."""
+    if not overrides(variant, COMMIT_RULES):
+        return MAJORITIES
+    tried = next(filter(None, (flexible_quorums(variant, options) for options in trial_options(variant))), None)
+    if tried is None and refuses_all_changes(variant):  # its quorums may be small in states that no trial reaches
+        with suppress(Exception):
+            tried = quorums_in(trial_clusters(variant, {}))
+    if tried and tried.fixed_voters:
+        return Quorums(table_of(tried), fixed_voters=True, text=sizes_text(tried))
+    formula = election_formula(variant)
+    if formula is None:
+        return MAJORITIES
+    text = "quorum(n) of n voters elect, and a commit shares a server with each such quorum, also one change apart"
+    return Quorums(larger(formula, MAJORITY), text=text)
+
+
+def refuses_all_changes(variant: type[Raft]) -> bool:
+    rule = definition_of(class_member(variant.__mro__, "configuration_after"))
+    return all(ast.unparse(each) in ("return", "return None") for each in inside(rule, ast.Return))
+
+
+def table_of(quorums: FlexibleQuorums) -> Term:
+    sizes = enumerate(quorums.election_sizes, 1)
+    return reduce(lambda rest, row: if_else(row[0] == VOTER_COUNT, row[1], rest), sizes, MAJORITY)
+
+
+def sizes_text(quorums: FlexibleQuorums) -> str:
+    counts = range(1, len(quorums.election_sizes) + 1)
+    elect, commit = (", ".join(map(str, map(size, counts))) for size in (quorums.election_size, quorums.commit_size))
+    return (
+        f"the voters never change. For 1 to {counts[-1]} voters, the election quorum sizes are {elect}, "
+        f"and the commit quorum sizes are {commit}"
+    )
+
+
+def election_formula(variant: type[Raft]) -> Term | None:
+    """Return the result of the method `quorum` as a formula in the number of voters.
+
+    Return None if the quorum size depends on an option, or if it is never larger than a majority.
+    """
+    formulas = []
+
+    def interpret() -> None:
+        interpreter = Interpreter()
+        path.assume(VOTER_COUNT >= 1)
+        size = as_z3(number(interpreter.call(interpreter.attribute(RecordValue(variant, {}), "quorum"), VOTER_COUNT)))
+        # All servers must mean the same quorums, so the formula may have no symbol but the number of voters.
+        if not (SYMBOL.search(size.sexpr()) or path.proves(size <= MAJORITY, Effort.QUICK)):
+            formulas.append(size)
+
+    list(path.explore(interpret))
+    return formulas[0] if formulas else None
+
+
+SOURCE = """\
+class WithQuorumRules(Base):
+    def quorum(self, n):
+        return {election}
+
+    def index_held_by_quorum(self, state):
+        return min(self.index_held_among(state, voters) for voters in self.configuration(state).voter_sets)
+
+    def index_held_among(self, state, voters):
+        n = len(voters)
+        size = max(1, {commit})
+        return greatest_index_held_by(size, [state.match_index[voter] for voter in voters]) if size <= n else 0
+"""
+FIXED_MEMBERS_SOURCE = """
+    def configuration_after(self, state, change):
+        return None
+"""
+
+
+def with_quorum_rules(
+    base: type[Raft], election_rule: str | None, commit_rule: str | None, fixed_members: bool = False
+) -> type[Raft]:
+    """Return a subclass whose quorum sizes are two formulas, as in `prove quorum`. A formula of None means a majority.
+
+    The prover reads source code, so the formulas are written into SOURCE.
+
+    Raises:
+        UsageError: A formula is invalid, or `base` has quorums of its own.
+
+    Examples:
+        >>> with_quorum_rules(Raft, "n - n // 4", "n // 4 + 1", fixed_members=True)(5).quorum(5)
+        4
+    """
+    for rule in overrides(base, ("quorum", "is_quorum", "index_held_by_quorum")):
+        raise UsageError(f"conflicting quorums: {base.__name__} overrides {rule}; expected no quorum rule with it")
+    # RuleText accepts only arithmetic, so it is safe to execute the text.
+    rules = (RuleText("n // 2 + 1" if rule is None else rule) for rule in (election_rule, commit_rule))
+    election, commit = (ast.unparse(rule.tree) for rule in rules)
+    source = SOURCE.format(election=election, commit=commit) + (FIXED_MEMBERS_SOURCE if fixed_members else "")
+    file = f"<quorums of {election} and {commit}{', fixed members' if fixed_members else ''}>"
+    linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
+    names: dict[str, Any] = {"__name__": __name__, "Base": base, "greatest_index_held_by": greatest_index_held_by}
+    exec(compile(source, file, "exec", dont_inherit=True), names)
+    return names["WithQuorumRules"]  # type: ignore[no-any-return]

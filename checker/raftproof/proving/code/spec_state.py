@@ -1,0 +1,320 @@
+"""A state of the specification as Z3 terms, with its sorts and constants interpreted as in the code.
+
+A Server is an integer. A Quorum is any finite set. A Configuration is any four sets that are `is_valid`. An Entry is
+any term, command, configuration and index. A Read is a server and a request id. There are infinitely many Messages.
+"""
+
+from collections.abc import Callable
+from contextvars import ContextVar
+from functools import cache
+from typing import Any, NamedTuple
+
+import z3
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import MAX_SERVER_ID
+from raftproof.proving.code.lemmas import EXTENDED, NO_ROUND_YET, greatest_id
+from raftproof.proving.flexible_quorums import least_commit_size
+from raftproof.proving.interpreter.operators import equal
+from raftproof.proving.interpreter.path import choose, for_all, path
+from raftproof.proving.interpreter.sequences import cardinality, exists, truth
+from raftproof.proving.interpreter.terms import (
+    BOOL,
+    FINITE_SET,
+    HAS,
+    INT,
+    Term,
+    all_of,
+    any_of,
+    as_z3,
+    if_else,
+    implies,
+    negation,
+    substitute,
+)
+from raftproof.proving.interpreter.values import RecordValue, Set, Value, cases, merged, set_named, set_of
+from raftproof.proving.safety.symbolic import State, Symbolic, SymbolicScope
+from raftspec import raft
+from raftspec.logic import BOOLEAN, Action, Expression, Function, Sort, Variable
+
+
+class Translation(Symbolic):
+    """Translates formulas to Z3, with servers as integers, and with constants that are fresh on the current path."""
+
+    def sort(self, sort: Sort) -> Any:
+        return INT if sort == raft.SERVER else super().sort(sort)
+
+    def constant(self, variable: Variable) -> Any:
+        return z3.Const(path.name(variable.name), self.sort(variable.sort))
+
+
+LOGIC = Translation()
+ENTRY = LOGIC.sort(raft.ENTRY)
+CONFIGURATION = LOGIC.sort(raft.CONFIGURATION)
+MESSAGE = LOGIC.sort(raft.MESSAGE)
+
+SERVER = z3.Int("n")
+"""The server that takes the step."""
+
+READ_OF = z3.Function("read_of", INT, INT, LOGIC.sort(raft.READ))
+"""Maps a server and a request id to the specification's Read."""
+
+SETS_OF = {name: z3.Function(f"{name}_of", CONFIGURATION, FINITE_SET) for name in core.Configuration.__struct_fields__}
+IS_JOINT = z3.Function("is_joint", CONFIGURATION, BOOL)
+
+VOTER_COUNT = z3.Int("voter_count")
+
+
+def larger(a: Term, b: Term) -> Term:
+    return if_else(a >= b, a, b)
+
+
+class Quorums(NamedTuple):
+    """The interpretation of the specification's quorums. A commit quorum is any set that overlaps all election quorums.
+
+    Attributes:
+        election_formula: The size of an election quorum, as a term in VOTER_COUNT. If None, all quorums are majorities.
+        fixed_voters: Whether every configuration has the initial voters. If so, no step may change the voters.
+        text: A description of the quorums for the report.
+    """
+
+    election_formula: Term = None
+    fixed_voters: bool = False
+    text: str = ""
+
+    def election_size(self, voters: Term) -> Term:
+        return substitute(self.election_formula, VOTER_COUNT, voters)
+
+    def commit_size(self, voters: Term) -> Term:
+        return least_commit_size(self.election_size, voters, self.fixed_voters, larger)
+
+
+MAJORITIES = Quorums()
+
+QUORUMS = ContextVar("quorums", default=MAJORITIES)
+"""The quorums that the current theorem uses."""
+
+
+def configuration(g: Term) -> RecordValue:
+    """Convert the specification's configuration `g` to the code's record. `outgoing` is None unless `g` is joint."""
+    fields: dict[str, Any] = sets_of(g)
+    return RecordValue(core.Configuration, fields | {"outgoing": merged(IS_JOINT(g), fields["outgoing"], None)})
+
+
+def sets_of(g: Term) -> dict[str, Set]:
+    return {name: set_named(of(g)) for name, of in SETS_OF.items()}
+
+
+def as_set(servers: Value) -> Set:
+    """Return a field of a configuration as a set, treating None as the empty set."""
+    if isinstance(servers, Set):
+        return servers
+    return set_of(lambda x: any_of(*(all_of(when, each.has(x)) for when, each in cases(servers) if each is not None)))
+
+
+def ids(members: RecordValue) -> Set:
+    return set_of(lambda x: any_of(*(as_set(each).has(x) for each in members.fields.values())))
+
+
+def is_id(number: Term) -> Term:
+    return all_of(number >= 0, number <= MAX_SERVER_ID)
+
+
+def is_valid(members: RecordValue) -> Term:
+    has_voters = all_of(truth(members.voters), any_of(equal(members.outgoing, None), truth(members.outgoing)))
+    if QUORUMS.get().fixed_voters:
+        has_voters = all_of(equal(members.voters, sets_of(FIRST)["voters"]), equal(members.outgoing, None))
+    return all_of(has_voters, negation(exists(ids(members), lambda x: negation(is_id(x)))))
+
+
+def is_voter(p: Term, g: Term) -> Term:
+    sets = sets_of(g)
+    return any_of(sets["voters"].has(p), all_of(IS_JOINT(g), sets["outgoing"].has(p)))
+
+
+def among(q: Set, voters: Set) -> Set:
+    return set_of(lambda p: all_of(voters.has(p), q.has(p)))
+
+
+def is_majority(q: Set, voters: Set) -> Term:
+    return 2 * cardinality(among(q, voters)) > cardinality(voters)
+
+
+def has_enough(q: Set, g: Term, size: Callable[[Term], Term]) -> Term:
+    def is_enough(voters: Set) -> Term:
+        if QUORUMS.get() is MAJORITIES:
+            return is_majority(q, voters)
+        return cardinality(among(q, voters)) >= size(cardinality(voters))
+
+    sets = sets_of(g)
+    return all_of(is_enough(sets["voters"]), implies(IS_JOINT(g), is_enough(sets["outgoing"])))
+
+
+def is_quorum(q: Set, g: Term) -> Term:
+    return has_enough(q, g, QUORUMS.get().election_size)
+
+
+def is_commit_quorum(q: Set, g: Term) -> Term:
+    return has_enough(q, g, QUORUMS.get().commit_size)
+
+
+def may_follow(g: Term, h: Term) -> Term:
+    """Return whether the configuration `h` may directly follow `g`.
+
+    Either at most one voter is added or removed, or joint consensus begins or ends. The greatest id must not decrease.
+    """
+    old = sets_of(g)["voters"]
+    new = sets_of(h)
+    moved = set_of(lambda x: old.has(x) != new["voters"].has(x))
+    one = choose(moved.x, moved.body).value
+    is_single = for_all(lambda x: implies(moved.has(x), x == one))
+    leaves = all_of(negation(IS_JOINT(h)), equal(old, new["voters"]))
+    is_step = if_else(IS_JOINT(g), leaves, if_else(IS_JOINT(h), equal(old, new["outgoing"]), is_single))
+    return all_of(is_step, GREATEST_ID(g) <= GREATEST_ID(h))
+
+
+ANY_STATE: State = {
+    **LOGIC.state(EXTENDED.functions),
+    "when_appended": lambda: True,
+    "member": lambda p, q: q.has(p),
+    "is_voter": is_voter,
+    "is_quorum": is_quorum,
+    "is_commit_quorum": is_commit_quorum,
+    "may_follow": may_follow,
+}
+GREATEST_ID = ANY_STATE[greatest_id.name]
+FIRST = ANY_STATE["first_configuration"]()
+
+
+def configurations_are_valid() -> list[Term]:
+    """Return the facts that define the sort Configuration, and `greatest_id`."""
+    return [*members_are_valid(), *voters_are_fixed()]
+
+
+def voters_are_fixed() -> list[Term]:
+    """Return the fact that all configurations have the initial voters, or no fact if the quorums allow changes."""
+    if not QUORUMS.get().fixed_voters:
+        return []
+    g = z3.Const("g", CONFIGURATION)
+    voters = SETS_OF["voters"]
+    is_fixed = all_of(voters(g) == voters(FIRST), negation(IS_JOINT(g)))
+    return [z3.ForAll([g], is_fixed, patterns=[voters(g), IS_JOINT(g)])]
+
+
+@cache
+def members_are_valid() -> list[Term]:
+    g = z3.Const("g", CONFIGURATION)
+    x = z3.Int("id")
+    voters = SETS_OF["voters"](g)
+    has_voter = HAS(voters, z3.Function("some_voter", CONFIGURATION, INT)(g))
+    outgoing = SETS_OF["outgoing"](g)
+    has_outgoing = HAS(outgoing, z3.Function("some_outgoing_voter", CONFIGURATION, INT)(g))
+    has_greatest = any_of(*(HAS(of(g), GREATEST_ID(g)) for of in SETS_OF.values()))
+    return [
+        z3.ForAll([g], all_of(has_voter, has_greatest, is_id(GREATEST_ID(g))), patterns=[voters]),
+        z3.ForAll([g], implies(IS_JOINT(g), has_outgoing), patterns=[outgoing]),
+        z3.ForAll([g, x], implies(HAS(outgoing, x), IS_JOINT(g)), patterns=[HAS(outgoing, x)]),
+        *(
+            z3.ForAll([g, x], implies(HAS(of(g), x), all_of(x >= 0, x <= GREATEST_ID(g))), patterns=[HAS(of(g), x)])
+            for of in SETS_OF.values()
+        ),
+    ]
+
+
+STEP_ACTIONS = (
+    *("UpdateTerm", "Timeout", "RequestVote", "HandleRequestVote", "HandleVote", "BecomeLeader", "StepAside"),
+    *("RequestPreVote", "HandleRequestPreVote", "LoseEntries", "Restart"),
+    *("ClientRequest", "ChangeConfiguration", "StepDown", "HandleAppendEntries", "HandleAcknowledgement"),
+    *("AdvanceCommitIndex", "Apply", "StartRead", "ChooseReadIndex", "AcknowledgeReads"),
+)
+OUTPUT_ACTIONS = ("AppendEntries", "ConfirmRead", "AnswerRead")
+"""The actions that justify outputs. A step may take any number of them, because each output needs one or two."""
+
+MERGED_ACTIONS = ("StepDown", "StepAside")
+"""The actions that never fork the path. They only change the role, and a fork would repeat the rest of the proof."""
+
+CHANGED_BY_OUTPUTS = [assignment.function for name in OUTPUT_ACTIONS for assignment in EXTENDED.action(name).update]
+
+
+class SpecState:
+    """A state of the specification, covering all servers and the network. `n` is the server that takes actions.
+
+    Each state function is available as an attribute, as in `spec.current_term(n)`.
+    """
+
+    def __init__(self, functions: State = ANY_STATE, n: Term = SERVER) -> None:
+        self.functions = functions
+        self.n = n
+
+    def __getattr__(self, name: str) -> Callable[..., Term]:
+        return self.functions[name]
+
+    def value(self, expression: Expression, **bindings: Any) -> Term:
+        return LOGIC.value(expression, SymbolicScope(self.functions, bindings={"n": self.n, **bindings}))
+
+    @property
+    def term(self) -> Term:
+        return self.current_term(self.n)
+
+    @property
+    def last(self) -> Term:
+        return self.last_index(self.n)
+
+    @property
+    def members(self) -> Term:
+        """The configuration that is in effect on server `n`."""
+        return self.value(raft.configuration(raft.n))
+
+    def take(self, name: str, when: Term = True, **parameters: Any) -> None:
+        """Let server `n` take the action `name` if `when` holds: require the action's guards, and update this state.
+
+        A parameter may be given as a function without arguments, which is called only if the action may be taken.
+        """
+        assert name in STEP_ACTIONS or name in OUTPUT_ACTIONS  # the module `argument` covers only these actions
+        if when is not True:
+            when = path.fork(when) if path.may_fork and name not in MERGED_ACTIONS else path.settled(when)
+        if when is False:
+            return
+        action = EXTENDED.action(name)
+        with path.under(when):
+            bindings = {key: as_z3(value() if callable(value) else value) for key, value in parameters.items()}
+            for guard, formula in action.guard.items():
+                path.require(f"{name}: {guard}", self.value(formula, **bindings))
+            if name == raft.BECOME_LEADER.name:
+                path.assume(self.value(NO_ROUND_YET.formula))
+        self.functions = self.after(action, bindings, when).functions
+
+    def after(self, action: Action, bindings: dict[str, Any], when: Term = True) -> "SpecState":
+        """Return the state after an action, which takes effect only where `when` is true. Guards are not checked."""
+        new = LOGIC.after(action, SymbolicScope(self.functions, bindings={"n": self.n, **bindings}))
+        names = [assignment.function.name for assignment in action.update]
+        return SpecState(
+            {**self.functions, **{name: either(when, new[name], self.functions[name]) for name in names}}, self.n
+        )
+
+    def after_outputs(self) -> "SpecState":
+        """Return an over-approximation of the states that any number of OUTPUT_ACTIONS can reach from this state."""
+        return SpecState({**self.functions, **{each.name: self._grown(each) for each in CHANGED_BY_OUTPUTS}}, self.n)
+
+    def _grown(self, function: Function) -> Callable[..., Term]:
+        old = self.functions[function.name]
+        new = z3.Function(path.name(function.name), *map(LOGIC.sort, (*function.arguments, function.result)))
+        return (lambda *at: any_of(old(*at), new(*at))) if function.result == BOOLEAN else new
+
+
+def either(condition: Term, then: Callable[..., Term], otherwise: Callable[..., Term]) -> Callable[..., Term]:
+    """Return a function that is `then` where `condition` holds, and `otherwise` elsewhere.
+
+    The function caches its results, because a chain of actions would otherwise compute them many times.
+    """
+    values: dict[tuple[int, ...], tuple[Term, list[Term]]] = {}
+
+    def function(*arguments: Term) -> Term:
+        terms = list(map(as_z3, arguments))
+        key = tuple(term.get_id() for term in terms)
+        if key not in values:
+            value = then(*terms) if condition is True else if_else(condition, then(*terms), otherwise(*terms))
+            values[key] = (value, terms)
+        return values[key][0]
+
+    return function

@@ -1,0 +1,425 @@
+"""Proves all theorems about the code, and turns open goals into verdicts."""
+
+import sys
+import time
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing, contextmanager
+from contextvars import copy_context
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import chain
+from typing import Any, NamedTuple, get_args
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.tasks import Tasks
+from raftproof.common.verdict import Conclusion, HasVerdict, Verdict
+from raftproof.proving.code import argument, conditions
+from raftproof.proving.code.argument import ProofPart
+from raftproof.proving.code.conditions import SymbolicStep
+from raftproof.proving.code.own_fields import own_types
+from raftproof.proving.code.quorums import quorums_of
+from raftproof.proving.code.replay import Refutation, agrees_with_cpython, refutation
+from raftproof.proving.code.spec_state import QUORUMS
+from raftproof.proving.interpreter.conversion import type_name
+from raftproof.proving.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
+from raftproof.proving.results import ProofResult, TheoremResult, conclusion_of, describe_unattempted
+from raftproof.proving.smtlib import map_proofs, recording
+
+CLAIM = "every step of the code follows the specification"
+
+MAX_OPEN_PATHS = 4
+"""The proof of a theorem is abandoned after this many paths that have neither a proof nor a counterexample."""
+
+RECURSION_LIMIT = 10_000
+"""Python's recursion limit during a proof. The interpreter needs a few dozen frames for each interpreted call."""
+
+
+class CodeTheorem(NamedTuple):
+    """A theorem about the code. `parts(seen)` returns the parts of its proof, which record their values in `seen`."""
+
+    name: str
+    meaning: str
+    parts: Callable[[SymbolicStep], Iterable[ProofPart]]
+
+
+def about_input(cls: type) -> CodeTheorem:
+    def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+        return (partial(conditions.step, seen, leads, cls) for leads in (False, True))
+
+    kind = "message" if issubclass(cls, core.Message) else "input"
+    return CodeTheorem(cls.__name__, f"A server handles every {cls.__name__} {kind} as specified.", parts)
+
+
+def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    yield partial(conditions.first_start, seen)
+    yield from (partial(conditions.restart, seen, leads) for leads in (False, True))
+    yield partial(conditions.restart, seen, leads=True, has_written=False)
+
+
+def writing_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(conditions.writing_last, seen, leads) for leads in (False, True))
+
+
+def question_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(conditions.questions, seen, leads) for leads in (False, True))
+
+
+COSTS: dict[type, int] = {
+    core.ClientRequest: 3,
+    core.ForwardedRequest: 4,
+    core.AppendEntries: 2,
+    core.TimeoutNow: 1,
+    core.ElectionTimeout: 1,
+}
+"""The relative cost of each input's proof. Expensive proofs run last, so that most bugs are found early."""
+
+INPUTS = [cls for cls in get_args(core.Message | core.Input) if cls is not core.Receive]
+
+
+def theorem_phrase(name: str) -> str:
+    """Return the words by which a sentence refers to a theorem."""
+    if any(cls.__name__ == name for cls in INPUTS):
+        return f"the theorem about handling {name}"
+    return "the theorem about starting a server" if name == "Start" else f"the theorem '{name}'"
+
+
+def in_order_of_cost(inputs: Iterable[type]) -> list[type]:
+    return sorted(inputs, key=lambda cls: COSTS.get(cls, 0))
+
+
+THEOREMS = {
+    theorem.name: theorem
+    for theorem in (
+        CodeTheorem("Start", "A server's first start, and a restart from its disk, are as specified.", start_parts),
+        CodeTheorem(
+            "Writing last",
+            "A crash between sending entries and writing them to disk matches the action LoseEntries.",
+            writing_parts,
+        ),
+        CodeTheorem(
+            "Questions",
+            "The methods that report members and quorums never raise an exception or change the state.",
+            question_parts,
+        ),
+        *map(about_input, in_order_of_cost(INPUTS)),
+        CodeTheorem(
+            "Lemmas", "The facts that the steps rely on follow from the invariant.", lambda _: argument.lemma_parts()
+        ),
+        CodeTheorem(
+            "Quorums",
+            "The quorums that the code counts overlap, as the specification assumes.",
+            lambda _: argument.quorum_parts(),
+        ),
+        CodeTheorem(
+            "Other servers",
+            "After a step, all other servers and all earlier messages still match the specification.",
+            lambda _: argument.frame_parts(),
+        ),
+        CodeTheorem(
+            "Induction",
+            "Every execution of the code corresponds to an execution of the specification.",
+            lambda _: [argument.the_start_refines, argument.sequences_keep, argument.every_step_refines],
+        ),
+        CodeTheorem(
+            "Safety",
+            "In the code, a term has at most one leader, and all servers commit the same entries.",
+            lambda _: argument.safety_parts(),
+        ),
+    )
+}
+
+
+@dataclass(frozen=True)
+class CodeOptions:
+    """Options for `prove_code` and `prove_liveness`.
+
+    Attributes:
+        seed: The solver's random seed.
+        compare: Whether to test the proof's symbolic interpreter against CPython. For each path through the code, the
+            test runs a concrete example on CPython and checks that the result is what the symbolic interpreter
+            predicted.
+    """
+
+    seed: int = 0
+    compare: bool = False
+
+
+@dataclass
+class CodeOutcome(HasVerdict):
+    """The result of one theorem about the code.
+
+    Attributes:
+        paths: The number of paths through the code.
+        examples: With `compare`, the number of paths with an example on which CPython agrees. If the theorem is proved,
+            the other paths are impossible.
+        executed: The statements that were interpreted.
+        extensions: Descriptions of the custom options, custom fields and flexible quorums that the theorem covers.
+        proposal: The quorums and custom classes that the proof chose. All theorems must make the same choice.
+    """
+
+    outcome: TheoremResult
+    paths: int = 0
+    examples: int = 0
+    refutation: Refutation | None = None
+    executed: frozenset[SourceLine] = frozenset()
+    extensions: tuple[str, ...] = ()
+    proposal: str = ""
+
+    @property
+    def verdict(self) -> str:
+        """The verdict of the theorem."""
+        return self.outcome.verdict
+
+    @property
+    def headline(self) -> str:
+        """The verdict and the name of the theorem."""
+        return self.outcome.headline
+
+
+@dataclass(frozen=True)
+class CodeProof(ProofResult):
+    """The result of `prove_code` or `prove_liveness`.
+
+    The proof stops at the first theorem that has a counterexample. `results` has one item for each theorem that was
+    attempted, whereas `total` counts all theorems, attempted or not. `claim` is what they establish together.
+    """
+
+    results: tuple[CodeOutcome, ...]
+    total: int
+    claim: str = CLAIM
+
+    @property
+    def outcomes(self) -> list[TheoremResult]:
+        return [result.outcome for result in self.results]
+
+    @property
+    def conclusion(self) -> Conclusion:
+        """The overall conclusion, whose verdict is "proved" only if every theorem was proved."""
+        return conclusion_of(self.claim, self.outcomes, *describe_unattempted(len(self.results), self.total))
+
+    @property
+    def extensions(self) -> list[str]:
+        """The additions in your `Raft` subclass that the proof covers, each described in words.
+
+        An addition is a new option, a new field, or the use of flexible quorums.
+        """
+        return list(dict.fromkeys(text for result in self.results for text in result.extensions))
+
+    @property
+    def refutation(self) -> Refutation | None:
+        """The counterexample that the proof found, or None if it found none.
+
+        The counterexample's `verdict` is normally "refuted" (the code raises an exception or violates a property) or
+        "deviates" (the code departs from the specification). If the counterexample depends on a field that your `Raft`
+        subclass adds, the verdict is "inconclusive" instead.
+        """
+        return next(filter(None, (result.refutation for result in self.results)), None)
+
+
+@checks_arguments
+def prove_code(
+    rules: type[Raft] | Callable[[], type[Raft]] = Raft,
+    options: CodeOptions | None = None,
+    progress: Callable[[int, int, str], None] | None = None,
+    tasks: Tasks | None = None,
+) -> CodeProof:
+    """Prove that the source code of a Raft class refines the specification, for every state, input and cluster size.
+
+    This function is not thread-safe. To prove that the specification itself is safe, use `prove_raft`.
+
+    Args:
+        rules: The class whose code is verified: `Raft` or a subclass. If the worker processes cannot unpickle your
+            class, pass a function that returns the class instead.
+        options: The solver's seed, and any additional checks to run.
+        progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
+            name of the theorem that has just finished.
+        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel.
+
+    Returns:
+        One result per theorem. The proof stops at the first counterexample, which is a single step of the code. The
+        verdict is then one of:
+
+        - "refuted": the step raises an exception or violates a property.
+        - "deviates": the specification does not allow the step, although the code might still be safe.
+
+    Examples:
+        >>> from raftproof.checking.raft.mutants import mutant_named
+        >>> proof = prove_code(mutant_named("compare-index-only").variant)
+        >>> proof.verdict, proof.refutation.place.function
+        ('deviates', 'CompareIndexOnly.is_log_up_to_date')
+    """
+    return prove_in_turn(partial(prove_theorem, rules, options or CodeOptions()), list(THEOREMS), progress, tasks)
+
+
+def prove_in_turn(
+    prove: Callable[[str], CodeOutcome],
+    names: list[str],
+    progress: Callable[[int, int, str], None] | None,
+    tasks: Tasks | None,
+    claim: str = CLAIM,
+) -> CodeProof:
+    """Prove the named theorems in order, and stop after the first that has a counterexample."""
+    results: list[CodeOutcome] = []
+    with closing(results_in_turn(prove, names, tasks)) as running:
+        for result in running:
+            results.append(result)
+            if progress:
+                progress(len(results), len(names), result.outcome.name)
+    return CodeProof(tuple(results), len(names), claim)
+
+
+def results_in_turn(
+    prove: Callable[[str], CodeOutcome], names: Iterable[str], tasks: Tasks | None, earlier: Iterable[CodeOutcome] = ()
+) -> Generator[CodeOutcome, None, None]:
+    """Yield each theorem's result, up to the first counterexample. Closing the generator cancels the workers.
+
+    `earlier` contains the results that the same proof already has. All theorems must agree on their proposal.
+    """
+    proposals = [result.proposal for result in earlier]
+    # Z3's search depends on the terms that its process has built before, so only a new process makes it reproducible.
+    running: Any = map_proofs(tasks or Tasks(), prove, names, in_new_process=True)
+    with closing(running):
+        for result in running:
+            proposals.append(result.proposal)
+            if result.outcome.verdict == "proved" and result.proposal != proposals[0]:
+                detail = "the rules have other quorums or classes than in the first theorem"
+                result.outcome = replace(result.outcome, verdict="inconclusive", detail=detail)
+            yield result
+            if result.refutation:
+                break
+
+
+def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
+    """Prove one of THEOREMS."""
+    return attempt_theorem(THEOREMS[name], rules, options)
+
+
+def attempt_theorem(
+    theorem: CodeTheorem, rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions
+) -> CodeOutcome:
+    name = theorem.name
+    started = time.perf_counter()
+    path.reset(options.seed)
+    attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
+    with deep_recursion(), recording(name):
+        copy_context().run(attempt.prove, theorem)
+    verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
+    detail = next(iter(attempt.inconclusive_reasons), "")
+    if attempt.refutation:
+        verdict = attempt.refutation.verdict
+        detail = attempt.refutation.text
+    outcome = TheoremResult(
+        name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries
+    )
+    return CodeOutcome(
+        outcome,
+        attempt.paths,
+        attempt.examples,
+        attempt.refutation,
+        frozenset(path.executed),
+        tuple(attempt.extensions),
+        attempt.proposal,
+    )
+
+
+@contextmanager
+def deep_recursion() -> Iterator[None]:
+    limit = sys.getrecursionlimit()
+    sys.setrecursionlimit(max(limit, RECURSION_LIMIT))
+    try:
+        yield
+    finally:
+        sys.setrecursionlimit(limit)
+
+
+@dataclass
+class Attempt:
+    """The state of an attempt to prove one theorem. `inconclusive_reasons` explains why the theorem is not proved."""
+
+    seen: SymbolicStep
+    compares: bool
+    paths: int = 0
+    examples: int = 0
+    inconclusive_reasons: list[str] = field(default_factory=list)
+    refutation: Refutation | None = None
+    extensions: dict[str, None] = field(default_factory=dict)
+    proposal: str = ""
+
+    def prove(self, theorem: CodeTheorem) -> None:
+        """Set QUORUMS in the current context, and prove each path of each part."""
+        try:
+            self._propose()
+            for part in theorem.parts(self.seen):
+                for _ in path.explore(partial(self._run, part)):
+                    self._judge_path()
+                    is_decided = self.refutation and not self.refutation.rests_on
+                    if is_decided or len(self.inconclusive_reasons) >= MAX_OPEN_PATHS:
+                        return
+            if self.paths and not (self.examples or self.inconclusive_reasons or self._has_example(theorem)):
+                self.inconclusive_reasons.append("no path is possible: the assumptions contradict each other")
+        except (UnsupportedError, TooComplexError) as error:
+            self.inconclusive_reasons.append(f"unsupported{at(error.place)}: {error}")
+        except Exception as error:  # the interpreter has met a value that it does not expect
+            self.inconclusive_reasons.append(
+                f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
+            )
+
+    def _propose(self) -> None:
+        quorums = quorums_of(self.seen.variant)
+        classes = self.seen.own_classes
+        QUORUMS.set(quorums)
+        self.proposal = f"{quorums.text} {classes}"
+        if quorums.text:
+            self.extensions[f"flexible quorums: {quorums.text}"] = None
+        for cls in chain.from_iterable(classes.values()):
+            for name, hint in own_types(cls).items():
+                self.extensions[f"every {type_name(hint)} value of the field {cls.__name__}.{name}"] = None
+
+    def _has_example(self, theorem: CodeTheorem) -> bool:
+        """Return whether some path has an example that runs on CPython, so that its assumptions are consistent.
+
+        The paths are explored again after the proof, because a search for examples during it would disturb the solver.
+        """
+        for part in theorem.parts(self.seen):
+            for _ in path.explore(partial(self._run, part)):
+                if self.seen.before and agrees_with_cpython(self.seen):
+                    return True
+        return False
+
+    def _run(self, part: ProofPart) -> None:
+        self.seen.forget()
+        part()
+
+    def _judge_path(self) -> None:
+        self.paths += self.seen.before is not None
+        for name, option in self.seen.own_options.items():
+            values = f"every {type_name(option.hint)} value of the option `{name}`"
+            self.extensions[f"{values}, if the constructor accepts it"] = None
+        if path.goals:
+            goals = list(path.goals)
+            self.refutation = refutation(self.seen, goals) or self.refutation
+            self.inconclusive_reasons.append(unproved_text(goals))
+        elif self.compares and self.seen.before and not path.proves(False, Effort.QUICK):
+            self._compare_path()
+
+    def _compare_path(self) -> None:
+        agrees = agrees_with_cpython(self.seen)
+        self.examples += bool(agrees)
+        if agrees is False:
+            self.inconclusive_reasons.append("a bug in the prover: CPython computes a different result on one path")
+        elif agrees is None and not path.proves(False):  # a fork may have entered an impossible path
+            self.inconclusive_reasons.append("a path is proved, but has no small example to compare with CPython")
+
+
+def unproved_text(goals: list[Goal]) -> str:
+    goal = next((goal for goal in goals if goal.kind == "support"), goals[0])
+    if goal.kind == "support":
+        return f"unsupported{at(goal.place)}: {goal.name}"
+    claim = f"never {goal.name}{at(goal.place)}" if goal.kind == "exception" else goal.name
+    return f"no proof and no counterexample found: {claim}"
+
+
+def at(place: SourceLine) -> str:
+    return f" at {place.file}:{place.line}" if place.file else ""

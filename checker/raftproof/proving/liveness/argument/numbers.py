@@ -1,0 +1,28 @@
+"""The lemma that all numbers in messages stay within the limit that `message_filter` needs."""
+
+from raftimpl.core import types as core
+from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness.argument import invariants
+from raftproof.proving.liveness.behaviour import Step, gets, source, step
+from raftproof.proving.liveness.logic import Claim, Lemma
+
+
+@Lemma
+def messages_are_plausible(k: Step) -> Claim:
+    """No message that arrives has a huge number."""
+    sent = source(k)
+    return Claim(
+        [gets(k, core.Message)],
+        step(k).input.is_plausible,
+        induction=k,
+        steps=[sent, source(sent)],
+        servers=[step(k).sender, step(sent).sender],
+        numbers=[0],
+        by=[
+            assumptions.counters_stay_small,
+            invariants.step_invariants_hold,
+            laws.only_leaders_replicate,
+            laws.sends_plausible_numbers,
+            laws.tells_its_term,
+        ],
+    )

@@ -1,0 +1,228 @@
+"""The lemma that some leader eventually stays in office.
+
+Otherwise, each candidate would commit a new entry and resign, which would require endless membership changes.
+"""
+
+from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, negation
+from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness.argument import election, invariants, leadership, learners
+from raftproof.proving.liveness.argument.election import candidate, is_election, is_informed
+from raftproof.proving.liveness.argument.leadership import member_beyond, resignation
+from raftproof.proving.liveness.assumptions import (
+    DELAY,
+    LAST_CHANGE,
+    STABILIZATION,
+    end_of_election,
+    first_step_at,
+    is_late,
+    lasting_lead,
+    lucky_start,
+    needs_luck,
+    next_leader_message,
+    next_timeout,
+)
+from raftproof.proving.liveness.behaviour import Server, Start, State, Step, actor, cluster, server, step, time
+from raftproof.proving.liveness.logic import Claim, Lemma, Witness
+from raftproof.proving.liveness.views import Number
+
+
+@Witness
+def retirement(start: Start, k: Step) -> Term:
+    """In state k, the candidate is no voter, and has committed its last change and a new entry."""
+    now = candidate(start, k)
+    is_done = all_of(
+        negation(now.is_voter(now.id)), negation(now.has_pending_change), now.commit_index > cluster(start).last_commit
+    )
+    return all_of(invariants.is_left_alone(start, k, actor(start)), is_done)
+
+
+@Lemma
+def resignations_commit(start: Start) -> Claim:
+    """A leader that resigns has committed more than the entries with which it began."""
+    after = step(resignation(start)).after
+    return Claim(
+        [is_election(start), resignation.exists(start)],
+        after.commit_index > step(start).before.last_index,
+        numbers=[after.commit_index],
+        by=[assumptions.times_are_positive, invariants.entries_stay, laws.log_is_well_formed],
+    )
+
+
+def has_no_lasting_leader(k: State) -> Term:
+    return all_of(is_late(k), negation(lasting_lead.exists()))
+
+
+@Lemma
+def lucky_starts_are_elections(k: State) -> Claim:
+    """The candidate gets an undisturbed election."""
+    start = lucky_start(k)
+    c = cluster(start).candidate
+    return Claim(
+        [has_no_lasting_leader(k)],
+        all_of(needs_luck(k), start >= k, actor(start) == c, is_election(start)),
+        starts=[start],
+        numbers=[0],
+        by=[
+            assumptions.candidates_are_lucky,
+            assumptions.learners_were_never_changed(start, start, c, cluster(start).asker),
+            assumptions.nobody_leads,
+            assumptions.quorum_is_live,
+            assumptions.times_are_positive,
+            invariants.candidate_exists,
+            invariants.voters_are_not_removed,
+            laws.keeps_the_timer,
+            laws.log_is_well_formed,
+        ],
+    )
+
+
+@Lemma
+def lucky_candidates_catch_up(k: State) -> Claim:
+    """At its end, no member has a newer term than the candidate."""
+    start = lucky_start(k)
+    return Claim(
+        [has_no_lasting_leader(k)],
+        negation(member_beyond.exists(start)),
+        starts=[start],
+        servers=[cluster(start).newest_voter(actor(start))],
+        by=[
+            lucky_starts_are_elections,
+            learners.learners_are_not_newer,
+            assumptions.times_are_positive,
+            election.candidate_learns_terms,
+            election.elections_end,
+            invariants.terms_grow,
+        ],
+    )
+
+
+@Lemma
+def second_elections_are_informed(start: Start) -> Claim:
+    """So at its second timeout, the candidate is informed, unless it has committed its removal."""
+    again, c = next_timeout(start), actor(start)
+    then = step(start).before
+    is_eligible = if_else(then.is_removed(c), then.last_change > cluster(start).last_commit, then.is_voter(c))
+    is_timeout = all_of(next_timeout.exists(start), assumptions.times_out(again, c))
+    return Claim(
+        [
+            is_election(start),
+            is_eligible,
+            cluster(start).last_commit <= then.last_index,
+            negation(member_beyond.exists(start)),
+            is_timeout,
+        ],
+        all_of(invariants.is_left_alone(start, again, c), any_of(is_informed(again), retirement.exists(start))),
+        steps=[STABILIZATION, end_of_election(start)],
+        starts=[again],
+        by=[
+            assumptions.no_timer_expires,
+            assumptions.nobody_leads,
+            assumptions.times_are_positive,
+            election.candidate_hears_no_leader,
+            election.candidate_is_alone,
+            election.logs_stay_behind,
+            election.terms_come_from_the_candidate,
+            invariants.members_stay,
+            invariants.terms_grow,
+            invariants.voters_are_not_removed,
+        ],
+    )
+
+
+@Lemma
+def lucky_candidates_retire(k: State) -> Claim:
+    """If no leader lasts, each lucky candidate commits a new entry, and is then no voter."""
+    start = lucky_start(k)
+    again, c = next_timeout(start), actor(start)
+    return Claim(
+        [has_no_lasting_leader(k)],
+        retirement.exists(start),
+        steps=[
+            STABILIZATION,
+            resignation(start) + 1,
+            resignation(again) + 1,
+            next_leader_message(again, c),
+            next_leader_message(start, c),
+        ],
+        starts=[start, again],
+        servers=[election.newer_member(start)],
+        numbers=[0],
+        by=[
+            leadership.established_leaders_last,
+            leadership.informed_candidates_last,
+            lucky_candidates_catch_up,
+            lucky_starts_are_elections,
+            resignations_commit,
+            second_elections_are_informed,
+            assumptions.candidates_are_lucky,
+            assumptions.learners_were_never_changed(start, start, c, cluster(start).asker),
+            assumptions.quorum_is_live,
+            assumptions.times_are_positive,
+            invariants.candidate_exists(start, c, c),
+            invariants.entries_stay(start, again, c, 0),
+            invariants.voters_are_not_removed,
+        ],
+    )
+
+
+@Witness
+def committer(k: State, index: Number, p: Server) -> Term:
+    return server(k, p).commit_index >= index
+
+
+@Witness
+def first_commit(index: Number, k: Step) -> Term:
+    return all_of(is_late(k), committer.exists(k, index))
+
+
+@Lemma
+def commits_never_end(index: Number) -> Claim:
+    """So, if no leader lasts, each index is committed."""
+    late = first_step_at(time(STABILIZATION) + 2 * DELAY)
+    earlier = if_else(index <= 0, late, first_commit(index - 1))
+    start = lucky_start(earlier)
+    retired = retirement(start)
+    return Claim(
+        [negation(lasting_lead.exists())],
+        first_commit.exists(index),
+        induction=index,
+        steps=[retired],
+        starts=[start],
+        servers=[committer(earlier, index - 1), committer(retired, index)],
+        numbers=[index - 1, time(STABILIZATION) + 2 * DELAY],
+        by=[
+            lucky_candidates_retire,
+            lucky_starts_are_elections,
+            assumptions.quorum_is_live,
+            invariants.candidate_exists,
+            invariants.commit_indexes_grow,
+            invariants.time_passes,
+            laws.log_is_well_formed,
+        ],
+    )
+
+
+@Lemma
+def a_leader_lasts() -> Claim:
+    """Some live server leads forever: when all requested changes are committed, the candidate stays a voter."""
+    k = first_commit(LAST_CHANGE)
+    start = lucky_start(k)
+    return Claim(
+        [],
+        lasting_lead.exists(),
+        steps=[STABILIZATION, retirement(start)],
+        starts=[start],
+        servers=[committer(k, LAST_CHANGE), cluster(start).asker],
+        numbers=[LAST_CHANGE],
+        by=[
+            commits_never_end,
+            lucky_candidates_retire,
+            lucky_starts_are_elections,
+            assumptions.no_later_changes,
+            assumptions.quorum_is_live,
+            assumptions.times_are_positive,
+            invariants.candidate_exists,
+            invariants.commit_indexes_grow,
+            invariants.members_stay,
+        ],
+    )

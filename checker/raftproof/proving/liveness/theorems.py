@@ -1,0 +1,219 @@
+"""The theorems of the liveness proof, in the order in which they are proved."""
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from itertools import chain
+
+from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, timers_of
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.tasks import Tasks
+from raftproof.proving.code.argument import ProofPart
+from raftproof.proving.code.conditions import SymbolicStep
+from raftproof.proving.code.own_classes import MESSAGES
+from raftproof.proving.code.spec_state import MAJORITIES, QUORUMS
+from raftproof.proving.code.theorems import (
+    INPUTS,
+    CodeOptions,
+    CodeOutcome,
+    CodeProof,
+    CodeTheorem,
+    attempt_theorem,
+    in_order_of_cost,
+    prove_in_turn,
+)
+from raftproof.proving.interpreter.path import UnsupportedError, path
+from raftproof.proving.liveness import derivations, message_filter, statements, steps
+from raftproof.proving.liveness.argument import (
+    commits,
+    election,
+    invariants,
+    learners,
+    numbers,
+    requests,
+    stability,
+    tolerance,
+    votes,
+)
+from raftproof.proving.liveness.assumptions import ASSUMPTIONS, TIMERS
+from raftproof.proving.liveness.laws import LAWS
+from raftproof.proving.liveness.logic import Instance, Lemma, RunFact, needed_for
+from raftproof.proving.liveness.views import Restart
+
+
+def about_input(cls: type) -> CodeTheorem:
+    def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+        for leads in (False, True):
+            yield partial(steps.step, seen, leads, cls)
+            if cls is Restart:
+                yield partial(steps.states, leads)
+
+    subject = "Every state and every restart" if cls is Restart else f"Every step that handles {cls.__name__}"
+    meaning = f"{subject} satisfies the step lemmas."
+    return CodeTheorem(f"Step lemmas for {cls.__name__}", meaning, parts)
+
+
+CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
+    "Restrictions": (
+        "The core obeys the extra restrictions on its actions that the liveness invariants need.",
+        (invariants.core_is_restricted,),
+    ),
+    "Numbers": ("No message contains a number that the driver's filter refuses.", (numbers.messages_are_plausible,)),
+    "Learners": (
+        "A learner that was never promoted or removed is not in a later term than every voter.",
+        (learners.learners_are_not_newer,),
+    ),
+    "Election": (
+        "An undisturbed candidate learns the terms of its voters, and then wins within four message delays.",
+        (election.candidate_learns_terms, election.informed_candidates_win),
+    ),
+    "Stable leader": ("From some time on, one live server leads forever.", (stability.a_leader_lasts,)),
+    "Replication": (
+        "The stable leader commits every entry of its log, and so does every live member.",
+        (commits.members_commit,),
+    ),
+    "Membership changes": (
+        "The stable leader ends joint consensus and commits the last change. It then accepts any valid change.",
+        (commits.joint_consensus_ends, commits.leader_may_change, requests.changes_are_appended),
+    ),
+    "Writes": (
+        "Every live member learns who leads, and a write sent to any live member is applied by all of them.",
+        (requests.all_know_the_leader, requests.writes_are_applied),
+    ),
+    "Reads": (
+        "Every linearizable read at a live member is answered.",
+        (requests.reads_are_answered, requests.no_other_reads_are_pending),
+    ),
+    "Transfers": (
+        "While writes pause, a voter receives the whole log. An undisturbed leadership transfer to that voter then "
+        "takes three message delays.",
+        (commits.members_get_the_whole_log, votes.transfers_succeed, votes.only_targets_take_over),
+    ),
+    "Progress despite failures": (
+        "With fixed members, 2k+1 servers stay available after any k failures, and 2k servers after any k-1. After "
+        "one more failure, no new write commits.",
+        (tolerance.failures_are_tolerated, tolerance.one_more_failure_stops_commits),
+    ),
+}
+"""For each theorem of the argument, its meaning and its last lemmas."""
+
+
+def new_facts(name: str) -> list[RunFact]:
+    """Return the facts that a theorem of the argument needs, and no earlier one does."""
+    names = list(CONCLUSIONS)
+    earlier = needed_for(*(lemma for each in names[: names.index(name)] for lemma in CONCLUSIONS[each][1]))
+    return [fact for fact in needed_for(*CONCLUSIONS[name][1]) if fact not in earlier]
+
+
+OTHER_PROOFS = {
+    tolerance.failures_are_counted.function: tolerance.count_majorities,
+    learners.elections_stay_won.function: learners.prove_elections_stay_won,
+}
+"""The facts that are neither laws nor statements about one state, with their proofs."""
+
+
+def require_source(fact: RunFact) -> None:
+    """Require that a fact which is no lemma is proved by another theorem, or printed as an assumption."""
+    proved = [*(law.formula for law in LAWS), *derivations.STEPS_TO, *OTHER_PROOFS]
+    assumed = [each.function for assumption in ASSUMPTIONS for each in assumption.facts]
+    path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
+
+
+def argument_parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
+    if timers_of(seen.variant) is not Timers and set(TIMERS.facts) & set(needed_for(*CONCLUSIONS[name][1])):
+        raise UnsupportedError("the rules have their own timers, which only raftproof check covers (Recovery)")
+    for fact in new_facts(name):
+        if not isinstance(fact, Instance):
+            yield fact.prove if isinstance(fact, Lemma) else partial(require_source, fact)
+
+
+def statement_parts(_: SymbolicStep) -> Iterator[ProofPart]:
+    others = (each for each in derivations.STEPS_TO if each is not statements.candidate_exists)
+    return chain(OTHER_PROOFS.values(), *map(derivations.proof_parts, others))
+
+
+def filter_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(message_filter.require_admission, seen, leads, cls) for cls in MESSAGES for leads in (False, True))
+
+
+THEOREMS = {
+    theorem.name: theorem
+    for theorem in (
+        *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
+        CodeTheorem(
+            "Message filter", "The driver admits every message from rules that satisfy the step lemmas.", filter_parts
+        ),
+        CodeTheorem(
+            "Invariants",
+            "A server keeps the entries that it has acknowledged in its term. A server that its own log does not list "
+            "as a member has no entry from a later term than the last commit.",
+            lambda _: derivations.proof_parts(None),
+        ),
+        CodeTheorem(
+            "Candidate",
+            "If a quorum is live, some live server campaigns, and none of its live voters has a newer log.",
+            lambda _: derivations.proof_parts(statements.candidate_exists),
+        ),
+        CodeTheorem(
+            "Reachable states",
+            "Further facts about single states hold: for example, a leader that a quorum follows is the latest one.",
+            statement_parts,
+        ),
+        *(CodeTheorem(name, meaning, partial(argument_parts, name)) for name, (meaning, _) in CONCLUSIONS.items()),
+    )
+}
+
+
+CLAIM = "a live quorum elects a leader and answers all requests"
+
+
+@checks_arguments
+def prove_liveness(
+    rules: type[Raft] | Callable[[], type[Raft]] = Raft,
+    options: CodeOptions | None = None,
+    progress: Callable[[int, int, str], None] | None = None,
+    tasks: Tasks | None = None,
+) -> CodeProof:
+    """Prove that a Raft cluster elects a leader and answers all requests, provided that a quorum is live.
+
+    The proof covers every reachable state and every cluster size. It makes two assumptions:
+
+    - The code follows the Raft specification. Use `prove_code` to prove that it does.
+    - The network and the timers behave as described in `raftproof.proving.liveness.assumptions`.
+
+    This function is not thread-safe.
+
+    Args:
+        rules: The implementation to verify: the `Raft` class or a subclass. If you use `tasks` and your class cannot
+            be pickled, pass a function that returns the class.
+        options: The solver's seed, and any additional checks to run.
+        progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
+            name of the theorem that has just finished.
+        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel.
+
+    Returns:
+        One result for each theorem that was attempted. The function stops at the first counterexample, which is a step
+        of the code that breaks one of the proof's lemmas. Such a step is not always a bug, because the lemmas are
+        stricter than liveness itself.
+
+    Examples:
+        >>> from raftproof.checking.raft.mutants import mutant_named
+        >>> proof = prove_liveness(mutant_named("learner-never-campaigns").variant)
+        >>> proof.verdict, proof.refutation.place.function
+        ('refuted', 'LearnerNeverCampaigns.must_campaign')
+    """
+    prove = partial(prove_theorem, rules, options or CodeOptions())
+    return prove_in_turn(prove, list(THEOREMS), progress, tasks, CLAIM)
+
+
+def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
+    """Prove one of THEOREMS."""
+    theorem = THEOREMS[name]
+    return attempt_theorem(theorem._replace(parts=partial(with_majorities, theorem)), rules, options)
+
+
+def with_majorities(theorem: CodeTheorem, seen: SymbolicStep) -> Iterable[ProofPart]:
+    """Return the parts of a theorem. Raises UnsupportedError if `prove_code` gives the quorums another meaning."""
+    if QUORUMS.get() is not MAJORITIES:
+        raise UnsupportedError("flexible quorums: the proof of liveness counts majorities")
+    return theorem.parts(seen)

@@ -1,0 +1,155 @@
+"""Exact answers about quorum systems, without trying all sets of servers.
+
+The search decides the servers one by one, and keeps only the condition on the remaining ones: `QuorumSystem.given`.
+Many choices leave the same condition, such as "11 of these 20", and are continued once. So this is a binary decision
+diagram, built level by level. A majority of n servers has about n conditions on a level, instead of 2^n sets.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from fractions import Fraction
+from heapq import nlargest
+from typing import NamedTuple
+
+from raftproof.proving.quorum.domains import LEVELS, Domain, Failure, Loss, Servers, single_servers, with_parts
+from raftproof.proving.quorum.systems import ALWAYS, NEVER, QuorumSystem
+
+MAX_STEPS = 100_000_000
+"""The limit of a search, in visits of a server in an expression: about twenty seconds."""
+
+
+class SearchLimitError(Exception):
+    """A search has taken MAX_STEPS. The answer is "inconclusive"."""
+
+
+class PartialFailure(NamedTuple):
+    """The condition on the undecided servers, the rest of the loss, and the failure so far."""
+
+    rest: QuorumSystem
+    allowed: Loss
+    failure: Failure
+
+
+class QuorumSearch:
+    """Answers questions about systems within one limit for all. Each method may raise SearchLimitError."""
+
+    def __init__(self) -> None:
+        self.steps = 0
+
+    def _count(self, conditions: int, *systems: QuorumSystem) -> None:
+        """Count the work on one level. A condition costs as much as twenty servers, apart from its own."""
+        self.steps += 2 * conditions * sum(20 + sum(1 for _ in system.leaves()) for system in systems)
+        if self.steps > MAX_STEPS:
+            raise SearchLimitError
+
+    def smallest_failure(self, fatal: QuorumSystem, domains: Sequence[Domain], most: Loss) -> Failure | None:
+        """Return the smallest failure within a limit whose lost servers are a quorum of `fatal`, if there is one."""
+        self._count(1, fatal)
+        if is_too_light(most, domains, fatal):
+            return None
+
+        def decided(level: list[PartialFailure], domains: Sequence[Domain]) -> list[PartialFailure]:
+            for domain in domains:
+                self._count(len(level), fatal)
+                down = [
+                    PartialFailure(rest.given(domain.servers, True), allowed.after(domain.level), failure.plus(domain))
+                    for rest, allowed, failure in level
+                    if allowed.of(domain.level) and rest is not ALWAYS
+                ]
+                if domain.parts:
+                    up = decided(level, domain.parts)
+                else:
+                    up = [each._replace(rest=each.rest.given(domain.servers, False)) for each in level]
+                level = smallest_by_condition(up + down)
+            return level
+
+        ends = decided([PartialFailure(fatal.given((), True), most, Failure())], domains)
+        return min((each.failure for each in ends if each.rest is ALWAYS), key=lambda each: each.size, default=None)
+
+    def smallest_quorum(self, system: QuorumSystem) -> Servers | None:
+        """Return a quorum with the fewest servers; None if there is no quorum."""
+        servers = system.servers
+        found = self.smallest_failure(system, single_servers(servers), Loss(servers=len(servers)))
+        return None if found is None else found.servers
+
+    def disjoint_quorums(
+        self, first: QuorumSystem, second: QuorumSystem, shared: Collection[str] = ()
+    ) -> tuple[Servers, Servers] | None:
+        """Return a minimal quorum of each system, with no server in common but those in `shared`, if they exist."""
+        self._count(1, first, second)
+        if not shared and are_too_heavy(first, second):
+            return None
+        level: dict[tuple[QuorumSystem, QuorumSystem], Servers]
+        level = {(first.given(shared, True), second.given(shared, True)): ()}
+        servers = dict.fromkeys((*first.servers, *second.servers))
+        for server in servers:
+            self._count(len(level), first, second)
+            one = (server,)
+            earlier, level = level, {}
+            for (a, b), chosen in earlier.items():
+                for is_in_first in (True, False):
+                    rest = (a.given(one, is_in_first), b.given(one, not is_in_first))
+                    more = chosen + one if is_in_first else chosen
+                    if NEVER not in rest and (rest not in level or len(more) < len(level[rest])):
+                        level[rest] = more
+        chosen_for_first = level.get((ALWAYS, ALWAYS))
+        if chosen_for_first is None:
+            return None
+        one_quorum = self.smallest_quorum(first.given(servers.keys() - {*chosen_for_first, *shared}, False)) or ()
+        return one_quorum, self.smallest_quorum(second.given(set(one_quorum) - set(shared), False)) or ()
+
+    def probability(self, fatal: QuorumSystem, domains: Sequence[Domain], risks: Mapping[str, Fraction]) -> Fraction:
+        """Return the probability that the lost servers are a quorum of `fatal`.
+
+        `risks` has the probability that each domain or server fails. All failures are independent.
+        """
+
+        def decided(level: dict[QuorumSystem, Fraction], domains: Sequence[Domain]) -> dict[QuorumSystem, Fraction]:
+            for domain in domains:
+                self._count(len(level), fatal)
+                risk = risks[domain.name]
+                down = [(rest.given(domain.servers, True), p * risk) for rest, p in level.items()]
+                up = {rest: p * (1 - risk) for rest, p in level.items()}
+                if domain.parts:
+                    level = summed_by_condition([*down, *decided(up, domain.parts).items()])
+                else:
+                    level = summed_by_condition(down + [(rest.given(domain.servers, False), up[rest]) for rest in up])
+            return level
+
+        return decided({fatal.given((), True): Fraction(1)}, domains).get(ALWAYS, Fraction(0))
+
+
+def is_too_light(loss: Loss, domains: Sequence[Domain], fatal: QuorumSystem) -> bool:
+    """Return whether even the heaviest domains of all levels together stay below a plain threshold."""
+    weights = fatal.weights
+    if weights is None:
+        return False
+    by_level: dict[str, list[int]] = defaultdict(list)
+    for domain in with_parts(domains):
+        by_level[domain.level].append(sum(weights[server] for server in domain.servers))
+    return sum(sum(nlargest(loss.of(level), by_level[level])) for level in LEVELS) < fatal.threshold
+
+
+def are_too_heavy(first: QuorumSystem, second: QuorumSystem) -> bool:
+    """Return whether two plain thresholds together need more weight than the servers have: the pigeonhole principle."""
+    ones = first.weights
+    others = second.weights
+    return ones is not None and others is not None and (ones | others).total() < first.threshold + second.threshold
+
+
+def smallest_by_condition(level: Iterable[PartialFailure]) -> list[PartialFailure]:
+    """Keep the first smallest of the failures that can continue in the same ways."""
+    kept: dict[tuple[QuorumSystem, Loss], PartialFailure] = {}
+    for each in level:
+        key = (each.rest, each.allowed)
+        if each.rest is not NEVER and (key not in kept or len(each.failure.lost) < len(kept[key].failure.lost)):
+            kept[key] = each
+    return list(kept.values())
+
+
+def summed_by_condition(level: Iterable[tuple[QuorumSystem, Fraction]]) -> dict[QuorumSystem, Fraction]:
+    sums: dict[QuorumSystem, Fraction] = defaultdict(Fraction)
+    for rest, probability in level:
+        if probability and rest is not NEVER:
+            sums[rest] += probability
+    return sums

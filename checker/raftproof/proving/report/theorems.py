@@ -1,0 +1,85 @@
+"""The report on a list of theorems: each theorem's line, the counterexamples, and the verdict."""
+
+from collections.abc import Iterable, Sequence
+
+import z3
+
+from raftproof.common.report.wrapping import wrapped
+from raftproof.common.verdict import Conclusion
+from raftproof.common.wording import counted, listed, sentence
+from raftproof.proving import CodeProof, QuorumProof, SafetyProof, TheoremResult
+from raftproof.proving.code.replay import Refutation
+from raftproof.proving.code.theorems import theorem_phrase
+from raftproof.proving.liveness.theorems import CLAIM as LIVENESS_CLAIM
+from raftproof.proving.report.assumptions import PREMISES, scope_lines
+from raftproof.proving.report.document import SYMBOLS
+from raftproof.proving.report.refutation import refutation_lines
+from raftproof.proving.results import ProofResult
+
+INDENT = " " * 4
+
+
+def theorems_text(proof: ProofResult) -> str:
+    """Return the report on a result of `prove_quorums`, `prove_raft`, `prove_code` or `prove_liveness`."""
+    assert isinstance(proof, QuorumProof | SafetyProof | CodeProof)
+    refutation = proof.refutation if isinstance(proof, CodeProof) else None
+    lines = [*wrapped(verdict_sentence(proof.conclusion, proof.outcomes, refutation)), ""]
+    for outcome in proof.outcomes:
+        if outcome.is_positive:
+            lines += wrapped(outcome.name, f"{SYMBOLS[outcome.verdict]} ", INDENT)
+        else:
+            lines += theorem_lines(outcome, refutation, verbose=False)
+    lines += counterexample_lines(proof.outcomes)
+    if refutation:
+        lines += ["", *refutation_lines(refutation)]
+    if proof.is_positive:
+        subject = subject_of(proof)
+        lines += ["", *wrapped(sentence(proof.conclusion.claim)), *scope_lines(PREMISES[subject], [subject], False)]
+    return "\n".join(lines).rstrip()
+
+
+def subject_of(proof: QuorumProof | SafetyProof | CodeProof) -> str:
+    """Return the argument with which `raftproof prove` runs the same proof."""
+    if isinstance(proof, CodeProof):
+        return "liveness" if proof.claim == LIVENESS_CLAIM else "code"
+    return "quorum" if isinstance(proof, QuorumProof) else "raft"
+
+
+def theorem_lines(outcome: TheoremResult, refutation: Refutation | None, verbose: bool) -> list[str]:
+    """Return the statement of a theorem, and why it is not proved. `refutation` is the step that the report shows."""
+    # A statement on its own would read as a success.
+    statement = outcome.meaning if outcome.verdict == "proved" else f'could not prove "{outcome.meaning}"'
+    text = f"{outcome.name}: {statement}"
+    if verbose:
+        queries = f"{counted(outcome.queries, 'query', 'queries')}, " if outcome.queries else ""
+        text += f" ({queries}{outcome.seconds:.2f} s)"
+    lines = wrapped(text, f"{SYMBOLS[outcome.verdict]} ", INDENT)
+    if refutation and outcome.detail == refutation.condition:
+        return lines  # the counterexample follows, and starts with this condition
+    return [*lines, *wrapped(outcome.detail, f"{INDENT}→ ")]
+
+
+def counterexample_lines(outcomes: Iterable[TheoremResult]) -> list[str]:
+    """Return the counterexamples that are too long for the line of their theorem."""
+    lines = []
+    for outcome in outcomes:
+        if outcome.counterexample:
+            lines += ["", f"{outcome.name}: refuted.", *wrapped(outcome.counterexample)]
+    return lines
+
+
+def verdict_sentence(conclusion: Conclusion, outcomes: Sequence[TheoremResult], refutation: Refutation | None) -> str:
+    """Return the verdict on a list of theorems, in one line."""
+    if conclusion.verdict == "proved":
+        seconds = sum(outcome.seconds for outcome in outcomes)
+        return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
+    if conclusion.verdict == "inconclusive":
+        return conclusion.headline
+    names = [outcome.name for outcome in outcomes if outcome.verdict == conclusion.verdict]
+    failure = listed(names)
+    if refutation:
+        theorems = listed([theorem_phrase(name) for name in names])
+        failure = f"the code violates {theorems} (see {refutation.place.function})"
+    if conclusion.verdict == "deviates":
+        return f"DEVIATES: {failure}. The proof does not apply to the changed rules."
+    return f"REFUTED: {failure}."

@@ -1,0 +1,1 @@
+"""Run our own servers, and test them under faults."""

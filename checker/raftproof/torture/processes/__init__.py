@@ -1,5 +1,0 @@
-"""Real server processes on this machine.
-
-The `cluster` has `proxies` between its servers and a `disk` for each, is subjected to `faults`, and is reached through
-the JSON `gateway`. `raftproof.launcher` starts a cluster without faults.
-"""

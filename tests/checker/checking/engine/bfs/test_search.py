@@ -1,0 +1,117 @@
+"""The BFS agrees with TLC's counts and with the reference explorer."""
+
+from unittest.mock import patch
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from raftproof import Network, Property, Result, System, check, recoverable
+from raftproof.checking.engine.counterexamples import execute, first_violation
+from raftproof.checking.engine.semantics import Semantics
+from tests.conftest import cases
+from tests.support.marks import thorough
+from tests.support.models import tables
+from tests.support.models.monoraft import monoraft
+
+LIMIT = cases(3_000, part=6)
+"""Some random systems have one state per level and no end, so they always run up to this limit."""
+
+networks = st.sampled_from(Network)
+
+goals = st.sampled_from(tables.STATES).map(lambda at: recoverable("can be there", lambda s: s.at == at))
+
+
+@pytest.mark.parametrize(
+    ("restarts", "symmetry", "generated", "distinct", "depth"),
+    [
+        (False, False, 90_871, 33_422, 26),
+        (False, True, 15_197, 5_593, 26),
+        (True, False, 239_098, 65_610, 27),
+        (True, True, 39_963, 10_975, 27),
+    ],
+)
+def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, distinct: int, depth: int) -> None:
+    """TLC reports 1 + the number of enabled action instances, and a depth that counts the initial state as 1."""
+    result = check(monoraft(restarts=restarts), [], mode="bfs", symmetry=symmetry)
+    assert result.verdict == "holds"
+    assert (result.transitions + 1, result.states, result.depth + 1) == (generated, distinct, depth)
+    assert result.all_states == (65_610 if restarts else 33_422)
+
+
+@pytest.mark.parametrize("bounds", [(1, 3, 2), (2, 2, 2), thorough((2, 3, 1)), (3, 2, 0), thorough((4, 2, 0))])
+def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
+    reference = check(monoraft(*bounds), [], mode="reference")
+    for symmetry in (False, True):
+        bfs = check(monoraft(*bounds), [], mode="bfs", symmetry=symmetry)
+        assert (bfs.all_states, bfs.depth) == (reference.states, reference.depth)
+        assert bfs.local_vectors == reference.local_vectors
+
+
+@settings(max_examples=cases(400, part=20))
+@given(networks.flatmap(tables.systems), tables.properties(), st.none() | goals, st.booleans())
+def test_exact_agrees_with_reference(
+    system: System, properties: list[Property], goal: Property | None, symmetry: bool
+) -> None:
+    checked = properties + ([goal] if goal else [])
+    reference = check(system, checked, mode="reference", max_states=LIMIT)
+    if reference.verdict == "inconclusive":
+        return
+    bfs = check(system, checked, mode="bfs", symmetry=symmetry)
+    assert bfs.verdict == reference.verdict
+    assert_same_length(bfs, reference)
+    if reference.complete:
+        assert_same_statistics(bfs, reference)
+
+
+def assert_same_length(bfs: Result, reference: Result) -> None:
+    if reference.counterexample is not None:
+        assert bfs.counterexample is not None
+        assert bfs.counterexample.length == reference.counterexample.length
+
+
+def assert_same_statistics(bfs: Result, reference: Result) -> None:
+    assert bfs.complete
+    assert (bfs.all_states, bfs.local_vectors) == (reference.states, reference.local_vectors)
+    assert (bfs.depth, bfs.local_states) == (reference.depth, reference.local_states)
+    assert [p.verdict for p in bfs.properties] == [p.verdict for p in reference.properties]
+    if not bfs.symmetry:
+        assert (bfs.states, bfs.transitions) == (reference.states, reference.transitions)
+        assert bfs.local_transitions == reference.local_transitions
+
+
+@settings(max_examples=cases(200, part=20))
+@given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
+def test_every_counterexample_can_be_executed(system: System, properties: list[Property], symmetry: bool) -> None:
+    found = check(system, properties, mode="bfs", symmetry=symmetry, max_states=LIMIT).counterexample
+    if found is None:
+        return
+    semantics = Semantics(system)
+    executed = execute(semantics, found.events)
+    assert executed is not None
+    assert first_violation(semantics, properties, executed) is not None
+    assert [semantics.initial(), *(s.state for s in executed if s.state)] == list(found.states)
+
+
+@settings(max_examples=cases(60))
+@given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
+def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:
+    with patch("raftproof.checking.engine.bfs.batches.MIN_PARALLEL_STATES", 0):
+        one, two = (
+            check(system, properties, mode="bfs", symmetry=symmetry, workers=workers, max_states=LIMIT)
+            for workers in (1, 2)
+        )
+    assert (one.verdict, one.states, one.transitions, one.depth) == (
+        two.verdict,
+        two.states,
+        two.transitions,
+        two.depth,
+    )
+    assert one.counterexample == two.counterexample
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("workers", [1, 2])
+def test_many_batches(workers: int) -> None:
+    result = check(monoraft(3, 2, 1, restarts=True), [], mode="bfs", symmetry=False, workers=workers)
+    assert (result.states, result.transitions) == (65_610, 239_097)

@@ -1,0 +1,191 @@
+"""The rule that chooses the mode: plain Python first, compiled code only where that gives up."""
+
+import os
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import pytest
+from examples.two_phase_commit import two_phase_commit
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from raftproof import (
+    Deliver,
+    LimitKind,
+    ModelError,
+    Network,
+    Send,
+    Step,
+    System,
+    always,
+    check,
+    no_deadlock,
+    recoverable,
+    shared_variables,
+)
+from raftproof.checking.engine import Mode, modes
+from raftproof.checking.engine.bfs.search import ANNOUNCEMENT
+from raftproof.checking.engine.jit.cache import cache_directory, claim_first_use
+from raftproof.checking.engine.protocol import SearchAborted
+from raftproof.checking.engine.reference import STATES_PER_BUDGET_CHECK
+from tests.conftest import ROOT, cases
+from tests.support.models import tables
+from tests.support.models.small import PROCESS_MODES, FunctionConstraint, Rules, run
+
+CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
+RING = Rules("0", {str(hour): {"tick": Step(str((hour + 1) % 12))} for hour in range(12)})
+TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
+WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
+
+
+@pytest.mark.parametrize(
+    ("system", "properties", "small", "large"),
+    [
+        (CLOCK, [], "variables", "variables"),
+        (TWO_CLOCKS, [], "reference", "subsumption"),
+        (TWO_CLOCKS, [no_deadlock()], "reference", "bfs"),
+        (WITH_KEY, [], "abstraction", "abstraction"),
+        (WITH_KEY, [always("Early", lambda hour: hour < 9)], "abstraction", "abstraction"),
+        (WITH_KEY, [recoverable("Noon", lambda hour: hour == 0)], "reference", "bfs"),
+        (replace(WITH_KEY, network=Network.FIFO), [], "reference", "bfs"),
+    ],
+)
+def test_the_default_mode(system: System, properties: Any, small: Mode, large: Mode) -> None:
+    assert check(system, properties).mode == small
+    with patch.object(modes, "MAX_REFERENCE_EVENTS", 3):
+        assert check(system, properties).mode == large
+        assert check(system, properties, mode="reference").mode == "reference"
+
+
+class CountsChanges:
+    """Only one of the two outcomes is ever announced, but a merged network contains both."""
+
+    def initial(self, pid: int) -> Any:
+        return (None, 0) if pid else "open"
+
+    def inputs(self, state: Any) -> list[str]:
+        return ["commit", "abort"] if state == "open" else []
+
+    def step(self, state: Any, input: Any) -> Step | None:
+        if state == "open":
+            return Step("done", [Send(1, input)])
+        outcome, changes = state
+        return None if input.message == outcome else Step((input.message, changes + 1))
+
+
+@pytest.mark.parametrize("limit", ["modes.MAX_MERGED_EVENTS", "abstraction.search.MAX_TRIAL_DEPTH"])
+def test_a_model_that_merging_makes_infinite_is_left_to_bfs_mode(limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(modes, "MAX_REFERENCE_EVENTS", 1)
+    monkeypatch.setattr(modes, "MAX_NETWORKS_PER_VECTOR", -1)  # the shortcut would decide this small model
+    monkeypatch.setattr(f"raftproof.checking.engine.{limit}", 100)
+    result = check(System([CountsChanges(), CountsChanges()]), [], max_states=500)
+    assert (result.verdict, result.mode) == ("holds", "bfs")
+
+
+@pytest.mark.parametrize("mode", PROCESS_MODES)
+def test_a_violation_at_the_depth_limit_is_found(mode: Mode) -> None:
+    result = check(TWO_CLOCKS, [always("Early", lambda hour: hour < 4)], mode=mode, max_depth=4)
+    assert result.counterexample.length == 4
+
+
+@settings(max_examples=cases(300))
+@given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.integers(1, 40))
+def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: Any, events: int) -> None:
+    reference = check(system, properties, mode="reference", max_states=200)
+    if reference.limit is None:
+        with patch.object(modes, "MAX_REFERENCE_EVENTS", events):
+            assert check(system, properties).verdict == reference.verdict
+
+
+@pytest.mark.parametrize("events", range(10, 27, 4))
+def test_giving_up_in_the_search_backwards_is_no_verdict(events: int) -> None:
+    with patch.object(modes, "MAX_REFERENCE_EVENTS", events):
+        assert check(System([RING]), [recoverable("Noon", lambda hour: hour == "0")]).verdict == "holds"
+        assert check(CLOCK, [recoverable("Never", lambda hour: hour == 13)]).verdict == "violated"
+
+
+def test_a_limit_of_states_counts_those_of_the_deciding_mode() -> None:
+    most = check(two_phase_commit(3), [], mode="reference").states - 1
+    assert check(two_phase_commit(3), [], max_states=most).verdict == "holds"
+    assert check(two_phase_commit(3), [], max_states=2).has_reached(LimitKind.STATES)
+
+
+@pytest.mark.parametrize("mode", ["reference", None])
+def test_a_limit_of_states_just_before_a_check_of_the_budget_is_not_forgotten(mode: Mode | None) -> None:
+    width = STATES_PER_BUDGET_CHECK + 1
+    steps = {"root": {f"to {leaf}": Step(leaf) for leaf in range(width)}, width - 2: {"on": Step("bad")}}
+    good = always("Good", lambda state: state != "bad")
+    assert check(System([Rules("root", steps)]), [good], mode=mode, max_states=1 + width).verdict != "holds"
+
+
+class Remembers:
+    """Keeps in an attribute that it has counted, and so differs only from its state before the first search."""
+
+    has_counted = False
+
+    def initial(self, pid: int) -> int:
+        return 0
+
+    def inputs(self, count: int) -> list[str]:
+        return ["count"] if count < 9 else []
+
+    def step(self, count: int, input: str | Deliver) -> Step:
+        is_first = not self.has_counted
+        self.has_counted = True
+        return Step(count + 1, (Send(0, "first"),) if is_first and count > 5 else ())
+
+
+def test_variables_that_the_first_search_changes_are_audited() -> None:
+    with patch.object(modes, "MAX_REFERENCE_EVENTS", 2), pytest.raises(ModelError, match="has_counted"):
+        check(System([Remembers()]), [])
+
+
+@pytest.mark.parametrize("mode", PROCESS_MODES)
+@pytest.mark.parametrize("place", ["step", "constraint", "property"])
+def test_an_aborted_search_is_inconclusive(place: str, mode: Mode) -> None:
+    def answer(asked: str, value: Any) -> Any:
+        if asked == place:
+            raise SearchAborted("no answer")
+        return value
+
+    process = Rules(0, {0: {"go": Step(1)}})
+    process.step = lambda *_: answer("step", Step(1))  # type: ignore[method-assign]
+    system = System([process], constraint=FunctionConstraint(lambda *_: answer("constraint", 0)))
+    result = run(mode, system, [always("Any", lambda _: answer("property", True))])
+    assert (result.verdict, result.limit.kind, result.limit.text) == ("inconclusive", LimitKind.ABORTED, "no answer")
+
+
+def test_a_cache_has_one_first_use(tmp_path: Path) -> None:
+    with patch(f"{cache_directory.__module__}.cache_directory", return_value=tmp_path):
+        assert [claim_first_use(), claim_first_use()] == [True, False]
+
+
+def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
+    code = f"""
+import sys
+from examples.two_phase_commit import two_phase_commit
+from raftproof import check
+from raftproof.checking.raft import Bounds, raft_properties, raft_system
+
+bounds = Bounds(terms=1, crashes=1)
+print({call}.verdict, "numba" in sys.modules)
+"""
+    environment = os.environ | {"RAFTPROOF_CACHE": str(cache)}
+    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, env=environment, capture_output=True, text=True)
+    return done.stdout, done.stderr
+
+
+@pytest.mark.parametrize("arguments", ["two_phase_commit(3), []", "raft_system(bounds), raft_properties(bounds)"])
+def test_small_models_and_raft_need_no_compiler(arguments: str, tmp_path: Path) -> None:
+    assert on_a_new_machine(f"check({arguments})", tmp_path) == ("holds False\n", "")
+
+
+@pytest.mark.thorough
+def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
+    call = "check(two_phase_commit(8), [], mode='bfs', symmetry=False)"
+    assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")
+    assert on_a_new_machine(call, tmp_path) == ("holds True\n", "")

@@ -1,0 +1,140 @@
+"""The data of pages, and the search for conditions, without a browser."""
+
+from pathlib import Path
+from random import Random
+
+import pytest
+from examples import chain_replication, lease_lock
+from hypothesis import given
+from hypothesis import strategies as st
+
+from raftproof import Network, System, check, html_report
+from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.explorer import goals
+from raftproof.checking.explorer.addresses import Cursor
+from raftproof.checking.explorer.raft_explorer import RaftExplorer
+from raftproof.checking.explorer.system_explorer import Explorer
+from raftproof.checking.raft import MUTANTS, Bounds
+from raftproof.cli.main import main
+from raftproof.common.errors import FormatError, UsageError
+from raftproof.judging.report.narrators import traces as recordings
+from raftproof.judging.trace.api import judge_trace
+from raftproof.narration.page import Page, html
+from tests.conftest import ROOT
+from tests.support.marks import thorough_except
+from tests.support.models import tables
+
+TRACES = ROOT / "tests/data/traces/cases"
+
+
+def random_walk(explorer: Explorer, seed: int, steps: int) -> Cursor:
+    cursor = explorer.cursor("")
+    random = Random(seed)
+    for _ in range(steps):
+        if ids := [id for id, option in cursor.options().items() if option.after != option.before]:
+            cursor.take(random.choices(ids, [1 if "i" in id else 6 for id in ids])[0])
+    return cursor
+
+
+@given(st.sampled_from(list(Network)).flatmap(tables.systems), st.integers())
+def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, seed: int) -> None:
+    cursor = random_walk(Explorer(system, []), seed, 8)
+    assert Explorer(system, []).cursor(cursor.address).behaviour.state == cursor.behaviour.state
+    resumed = Semantics(goals.resumed(system, cursor.behaviour.state))
+    assert resumed.initial() == cursor.behaviour.state
+    successors = {(each.event, each.step, each.state) for each in resumed.successors(cursor.behaviour.state)}
+    assert successors == {(each.event, each.step, each.after) for each in cursor.options().values()}
+
+
+@pytest.mark.parametrize("mutant", thorough_except([None, *MUTANTS], "snapshot-one-too-late"))
+def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
+    counts = dict.fromkeys(["writes", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
+    for seed in range(4):
+        bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, crash_points=seed == 1, pre_vote=seed == 2)
+        explorer = RaftExplorer(bounds, mutant)
+        page = explorer.page(random_walk(explorer, seed, 70).address)
+        assert all(step.text for step in page.narration.steps)
+        assert mutant or not any(step.notes for step in (*page.narration.steps, *page.options.values()))
+
+
+@pytest.mark.parametrize(
+    ("condition", "answer"),
+    [
+        ("log of s1 is longer than s0's", "a shortest path has 3 steps"),
+        ("s0 is leader and s1.commit >= 1", "a shortest path has 6 steps"),
+        ("s0.term > 1 or s0 votes for s1", "a shortest path has 2 steps"),
+        ("a leader is elected", "a shortest path has 3 steps"),
+        ("s0.vote == None", "already true in this state"),
+        ("s0.term > 1", "no path leads there"),
+    ],
+)
+def test_conditions(condition: str, answer: str) -> None:
+    assert answer in goals.find(RaftExplorer(Bounds(servers=2, terms=1)), "", condition).text
+
+
+@pytest.mark.parametrize(
+    "condition", ["", "s9 is leader", "s0.trem > 1", "s0.role == laeder", "s0.term > x", "1.5 > 1"]
+)
+def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
+    with pytest.raises(UsageError, match="expected"):
+        goals.find(RaftExplorer(Bounds()), "", condition)
+
+
+def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
+    explorer = Explorer(lease_lock.lease_lock(), [])
+    for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
+        assert goals.find(explorer, "", condition).address
+    for condition in ("p0.is_held == true", "p0.token == p1.token + 1", "p0.tokn == 1", "p2.state > 1"):
+        with pytest.raises(UsageError, match="expected"):
+            goals.find(explorer, "", condition)
+    assert "p2.state can be 'reading', 'refused'" in goals.find(explorer, "", "p2.state == writen").text
+
+
+def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
+    explorer = RaftExplorer(Bounds(servers=2, terms=1, crashes=1))
+    condition = "A server restarts after a vote"
+    assert "already" in goals.find(explorer, goals.find(explorer, "", condition).address, condition).text
+
+
+def test_a_search_reports_the_effect_of_its_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    explorer = RaftExplorer(Bounds(servers=2, terms=1))
+    monkeypatch.setattr(goals, "QUICK_STATES", 1)
+    assert "a shortest path" in goals.find(explorer, "", "s0 commits entry 1").text
+    monkeypatch.setattr(goals, "MAX_SHORTEST_STATES", 1)
+    assert "there may be a shorter one" in goals.find(explorer, "", "s0 commits entry 1").text
+    monkeypatch.setattr(goals, "MAX_STATES", 1)
+    assert "not decided" in goals.find(explorer, "", "two leaders").text
+
+
+def test_a_report_of_a_lasso_with_own_drawing() -> None:
+    system = chain_replication.chain_replication(wrong=True)
+    properties = chain_replication.PROPERTIES
+    found = check(system, properties).counterexample
+    text = html_report(system, properties, found, draw=lambda state: {"kind": type(state).__name__})
+    assert '"kind":"ClientState"' in text
+    assert "Nothing more happens: the goal is never reached" in text
+
+
+def test_every_trace_ends_at_the_step_that_the_judge_names(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recordings, "MAX_STEPS", 5)
+    for path in sorted(TRACES.iterdir()):
+        format = "etcd" if path.suffix == ".ndjson" else "raftproof"
+        try:
+            judgement = judge_trace(path, format)
+        except FormatError:
+            continue
+        narration = recordings.narrate_trace(path, format)
+        rejection = judgement.violation
+        assert (f"Step {judgement.checked + 1} breaks {rejection.rule}" if rejection else "The trace") in html(
+            Page(narration)
+        )
+        assert narration.skipped + len(narration.steps) == judgement.checked + bool(rejection)
+
+
+@pytest.mark.parametrize(
+    "content", [b"", b"\xff", b"[]", b'{"schema": 1}', b'{"trace": 1}', b'{"format": 1}', b'{"tag": 1}']
+)
+def test_other_files_get_one_line(content: bytes, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "file").write_bytes(content)
+    assert main(["explorer", str(tmp_path / "file"), "--html", str(tmp_path / "out")]) == 2
+    assert capsys.readouterr().err.count("\n") == 1

@@ -1,0 +1,46 @@
+"""Each duty is neglected by a faulty variant of our own Raft, and by no correct one."""
+
+import pytest
+
+from raftproof.judging.adapter import AdapterJudgement, judge_adapter, replay_schedule
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from tests.checker.judging.adapter.duties.variants import VARIANTS, ConductsTransfers, adapter_of
+from tests.support.marks import thorough_except
+from tests.support.seeds import discover
+
+SHORT_RUNS = {
+    **dict.fromkeys(("time-out", "wait-after-a-heartbeat", "wait-after-a-vote"), ("ticks", 0.002)),
+    **dict.fromkeys(("wait-for-pre-votes", "keep-campaigning", "replicate-in-time"), ("random", 0.005)),
+    **dict.fromkeys(("serve-reads", "serve-early-reads", "serve-late-reads"), ("scripts", 0.2)),
+    **dict.fromkeys(("vote-for-an-unknown-server", "follow-an-unknown-leader"), ("scripts", 0.05)),
+    "adopt-a-newer-term": ("random", 0.005),
+    "apply-changes-before-campaigning": ("scripts", 0.05),
+    **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate", "transfer-only-to-voters"), ("scripts", 0.2)),
+}
+"""The method and the effort for the duties that a few probes do not make fall due."""
+
+
+def short_run(name: str, seed: int) -> AdapterJudgement:
+    method, effort = SHORT_RUNS.get(name, ("scripts", 0.02))
+    return judge_adapter(VARIANTS[name], only=[method], servers=3, effort=effort, seed=seed, workers=1)
+
+
+def test_each_duty_has_a_variant() -> None:
+    assert list(VARIANTS) == list(DUTIES)
+
+
+@pytest.mark.parametrize("name", thorough_except(list(DUTIES), "ask-before-a-new-term"))
+def test_a_short_run_reports_the_neglect(name: str) -> None:
+    judgement = discover(lambda seed: short_run(name, seed), lambda each: each.duty_counts[name, True, False])
+    assert judgement.verdict in ("deviates", "reject")
+    found = next(each for finding in judgement.findings for each in finding.reproductions if name in each.guards)
+    assert found.is_repeated
+    assert name in str([deviation.guard for deviation in replay_schedule(VARIANTS[name], found.saved).deviations])
+    assert not replay_schedule(ReferenceAdapter(), found.saved).findings
+
+
+@pytest.mark.thorough
+def test_all_duties_fall_due_in_the_probes_and_a_correct_server_meets_them() -> None:
+    judgement = judge_adapter(adapter_of(ConductsTransfers), only=["scripts"], effort=0.4)
+    assert (judgement.findings, judgement.idle_duties) == ((), ())

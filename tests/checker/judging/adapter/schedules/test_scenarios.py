@@ -1,0 +1,58 @@
+"""The scenarios reject the mutants that random runs rarely reach, with any seed and effort."""
+
+from typing import Any
+
+import pytest
+
+from raftproof.judging.adapter import AdapterJudgement, judge_adapter
+from raftproof.judging.adapter.protocol import Adapter
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from tests.checker.judging.adapter.adapters import Ask, Changed, mutant
+from tests.support.marks import thorough
+
+
+@pytest.fixture(autouse=True)
+def without_other_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.judging.adapter.suite.parts.SCRIPTS", {})
+
+
+def by_scenarios(adapter: Adapter, servers: int | None = None) -> AdapterJudgement:
+    """The effort is too small for any other probe."""
+    return judge_adapter(adapter, only=["scripts"], servers=servers, effort=0.00001, fail_fast=True)
+
+
+@pytest.mark.parametrize(
+    ("name", "servers"),
+    [
+        ("snapshot-drops-suffix", 3),
+        ("learner-confirms-leader", 3),
+        thorough("append-behind-snapshot", 3),
+        thorough("joint-election-by-union", 3),
+        thorough("leave-joint-early", 3),
+        thorough("lost-snapshot-is-never-repeated", 3),
+        thorough("outgoing-voter-abstains", 1),
+        thorough("ranking-goes-stale", 7),
+        thorough("removed-leader-never-campaigns", 1),
+        thorough("snapshot-has-uncommitted-members", 3),
+        thorough("snapshot-keeps-conflict", 5),
+        thorough("snapshot-keeps-old-members", 3),
+        thorough("write-hides-pending-change", 3),
+    ],
+)
+def test_a_scenario_rejects_a_mutant(name: str, servers: int) -> None:
+    judgement = by_scenarios(mutant(name), servers)
+    assert judgement.verdict == "reject", str(judgement)
+
+
+def test_the_reference_passes_all_scenarios() -> None:
+    judgement = by_scenarios(ReferenceAdapter())
+    assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3, 5, 7})
+
+
+def test_a_refused_cluster_size_skips_only_its_scenarios() -> None:
+    def refuse_some_sizes(request: Any, ask: Ask) -> Any:
+        return {"unsupported": "too many servers"} if len(request.get("servers", ())) > 3 else ask(request)
+
+    judgement = by_scenarios(Changed(refuse_some_sizes))
+    assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3})
+    assert not any("probes" in part for part in judgement.left_out)

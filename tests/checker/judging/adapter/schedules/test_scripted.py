@@ -1,0 +1,142 @@
+"""Schedules by hand, and Figure 8: its harm is found, and an adapter that cannot follow it is never accepted."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+
+from raftproof.judging.adapter import ScriptedCluster
+from raftproof.judging.adapter import reference as reference_adapter
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, single_entries
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import Schedule, replay
+from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
+from raftproof.oracle.errors import InconclusiveError
+from tests.checker.judging.adapter.adapters import Ask, Changed, by_scripts, lying, mutant, responding
+from tests.support.marks import thorough_except
+
+
+def test_an_election_stops_when_it_is_won_and_leaves_other_messages_waiting() -> None:
+    cluster = ScriptedCluster(ReferenceAdapter())
+    cluster.elect("1", "12")
+    assert cluster.leaders() == {"1": 1}
+    assert cluster.logs["2"] == []
+    assert [type(message).__name__ for message in cluster.link("1", "3")] == ["RequestVote", "AppendEntries"]
+
+
+def test_a_minority_elects_no_leader() -> None:
+    with pytest.raises(InconclusiveError, match="server 1 is not elected"):
+        ScriptedCluster(ReferenceAdapter(), "12345").elect("1", "12")
+
+
+def test_a_flood_of_messages_does_not_hold_up_a_script(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.judging.adapter.schedules.macro_steps.MAX_DELIVERIES", 1)
+    monkeypatch.setattr("raftproof.judging.adapter.schedules.macro_steps.VOTING_INTERVALS", 0)
+    with pytest.raises(InconclusiveError, match="server 1 is not elected"):
+        ScriptedCluster(ReferenceAdapter()).elect("1", "123")
+
+
+@pytest.mark.parametrize("judged", [True, False])
+def test_a_cluster_runs_on_after_a_violation(judged: bool) -> None:
+    cluster = ScriptedCluster(lying("forget-term"), judged=judged)
+    cluster.elect("1", "12")
+    cluster.reboot("2")
+    cluster.replicate("1", "13", "a")
+    assert len(cluster.committed("3")) == 2
+    assert (cluster.violation is not None) == judged
+
+
+def after_figure_8(adapter: ReferenceAdapter) -> ScriptedCluster:
+    cluster = ScriptedCluster(adapter, SERVERS, options=single_entries(reference_adapter.ReferenceServer.can))
+    figure_8(cluster)
+    return cluster
+
+
+def test_figure_8_accepts_the_reference() -> None:
+    cluster = after_figure_8(ReferenceAdapter())
+    assert (cluster.violation, cluster.validator.deviations) == (None, {})
+    assert [note[:3] for note in cluster.notes] == ["(a)", "(b)", "(c)", "(d)"]
+
+
+def test_figure_8_shows_the_harm_of_committing_old_terms() -> None:
+    cluster = after_figure_8(mutant("commit-old-terms"))
+    assert cluster.violation.rule == "Leader Completeness"
+    assert list(cluster.validator.deviations) == ["commit-of-old-terms"]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("allow", [(), ("commit-of-old-terms",)])
+def test_the_suite_runs_figure_8(allow: tuple[str, ...]) -> None:
+    judgement = by_scripts(mutant("commit-old-terms"), 5, allow=allow)
+    assert [(each.rule, *each.main.guards) for each in judgement.findings] == [
+        ("Leader Completeness", "commit-of-old-terms")
+    ]
+
+
+@pytest.mark.parametrize("batch", thorough_except(range(1, 9), 1, 8))
+def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The log has five old entries. A message with room for more also has the no-op of the new term."""
+    monkeypatch.setattr(reference_adapter, "BATCH", batch)
+    assert after_figure_8(mutant("commit-old-terms")).violation  # it is asked for single entries
+
+    monkeypatch.setattr(reference_adapter.ReferenceServer, "can", ())
+    if batch <= 5:
+        assert after_figure_8(mutant("commit-old-terms")).violation
+    else:
+        with pytest.raises(InconclusiveError, match="acknowledges no old entry unless it also gets one of the new"):
+            after_figure_8(mutant("commit-old-terms"))
+
+
+@pytest.mark.parametrize(
+    ("do", "response", "reason"),
+    [
+        ("timeout", {"steps": []}, "server 1 is not elected"),
+        ("deliver", {"steps": []}, "server 1 is not elected"),
+        ("propose", {"unsupported": "no clients"}, "does not support propose: no clients"),
+    ],
+)
+def test_figure_8_is_inconclusive_if_the_adapter_cannot_follow(do: str, response: dict[str, Any], reason: str) -> None:
+    with pytest.raises(InconclusiveError, match=reason):
+        after_figure_8(responding(do, response))
+
+
+def test_figure_8_is_inconclusive_if_nothing_is_overwritten() -> None:
+    is_last_stage = False
+
+    def lose_the_last_stage(request: Mapping[str, Any], ask: Ask) -> Any:
+        nonlocal is_last_stage
+        is_last_stage |= request.get("value") == "d"
+        return {"steps": []} if is_last_stage else ask(request)
+
+    with pytest.raises(InconclusiveError, match="does not overwrite"):
+        after_figure_8(Changed(lose_the_last_stage))
+
+
+def test_a_failure_of_the_library_is_rejected() -> None:
+    rejection = by_scripts(responding("heartbeat", {"error": "boom"}), 5, fail_fast=True).violation
+    assert (rejection.rule, rejection.reason) == ("No Panic", "boom")
+
+
+def test_a_step_of_an_unknown_server_is_an_error_of_the_adapter() -> None:
+    state = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+    adapter = responding("timeout", {"steps": [{"server": "9", "event": "other", "state": state}]})
+    with pytest.raises(AdapterError, match="a step of 9, expected 1"):
+        after_figure_8(adapter)
+
+
+def test_scripts_and_random_runs_refuse_a_step_of_the_wrong_server_alike() -> None:
+    adapter = Changed(lambda request, ask: ask({**request, "server": "2"} if request["do"] == "timeout" else request))
+    with pytest.raises(AdapterError, match="a step of 2, expected 1"):
+        AdapterCluster(adapter, ClusterSetup()).execute_at("timeout", "1")
+    with pytest.raises(AdapterError, match="a step of 2, expected 1"):
+        ScriptedCluster(adapter).ask("timeout", "1")
+
+
+def test_the_schedule_of_a_script_repeats_its_steps() -> None:
+    cluster = ScriptedCluster(ReferenceAdapter(), "123", "4")
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123", "a")
+    cluster.ask("change_voters", "1", add=["4"], remove=["3"])
+    assert (cluster.events[-1].add, cluster.events[-1].remove) == (("4",), ("3",))
+    assert replay(ReferenceAdapter(), Schedule(cluster.setup, tuple(cluster.events))).cluster.steps == cluster.steps

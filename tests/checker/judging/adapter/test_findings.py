@@ -1,0 +1,196 @@
+"""One finding for each cause, and only the guards that a violation needs as its causes."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+import msgspec
+import pytest
+
+from raftproof.checking.raft import MUTANTS
+from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster
+from raftproof.judging.adapter.findings.reproductions import Reproduction, shrunk_reproduction
+from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.findings.causes import DeviatingStep
+from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.symptoms import FaultClass, Symptom
+from raftproof.judging.judgement import Deviation, Violation
+from raftproof.judging.report.adapters import deviation_facts
+from tests.checker.judging.adapter.adapters import (
+    Ask,
+    Changed,
+    mutant,
+    replayed,
+    sampled,
+    schedule_of,
+    two_halves,
+    two_leaders,
+)
+from tests.support.seeds import discover
+
+
+def with_bugs(*names: str) -> ReferenceAdapter:
+    return ReferenceAdapter(type("Buggy", tuple(MUTANTS[name].variant for name in names), {}))
+
+
+def a_late_vote(cluster: ScriptedCluster) -> None:
+    cluster.ask("timeout", "1")
+    cluster.pass_on("1", "2")
+    late = cluster.take("2", "1")
+    cluster.ask("timeout", "1")
+    cluster.waiting.clear()
+    cluster.elect("2", "23")
+    cluster.deliver(late[0])
+
+
+@pytest.mark.parametrize(
+    ("name", "servers", "script", "needs"),
+    [
+        ("half-rounded-up", "1234", two_halves, "an even number of voters"),
+        ("count-old-votes", "123", a_late_vote, "a message of an older term"),
+    ],
+)
+def test_two_ways_to_miscount_votes_differ(
+    name: str, servers: str, script: Callable[[ScriptedCluster], None], needs: str
+) -> None:
+    (finding,) = replayed(mutant(name), schedule_of(script, mutant(name), servers)).findings
+    assert (finding.rule, finding.main.guards) == ("Election Safety", {"lead-without-a-quorum"})
+    assert finding.main.needs == (needs,)
+
+
+def test_an_unrelated_unsafe_deviation_is_no_cause() -> None:
+    adapter = with_bugs("count-old-votes", "vote-for-whoever-asks-first")
+
+    def elect_a_stale_log_then_two(cluster: ScriptedCluster) -> None:
+        cluster.elect("3", "23")
+        cluster.waiting.clear()
+        cluster.ask("timeout", "1")
+        cluster.ask("timeout", "1")
+        cluster.pass_on("1", "3")  # 3 votes for a shorter log
+        late = cluster.take("3", "1")
+        cluster.ask("timeout", "1")
+        cluster.ask("timeout", "2")
+        cluster.waiting.clear()
+        cluster.ask("timeout", "2")
+        cluster.waiting = cluster.link("2", "3")
+        cluster.exchange("2", "3")
+        cluster.deliver(late[-1])
+
+    judgement = replayed(adapter, schedule_of(elect_a_stale_log_then_two, adapter))
+    assert {each.guard for each in judgement.deviations if each.is_unsafe} == {
+        "no-up-to-date-check",
+        "lead-without-a-quorum",
+    }
+    assert (judgement.findings[0].rule, judgement.findings[0].main.guards) == (
+        "Election Safety",
+        {"lead-without-a-quorum"},
+    )
+    assert [each.rule for each in judgement.findings[1:]] == ["no-up-to-date-check"]
+
+
+def found(kind: FaultClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
+    """Return a reproduction with a guard, and a circumstance, for each character."""
+    violation = Violation("", "", rule, "")
+    causes = tuple(DeviatingStep(1, Deviation(violation, guard, is_unsafe=True)) for guard in guards)
+    return Reproduction(Symptom(kind, rule, detail), violation, causes, tuple(needs), two_leaders(), frozenset(), "")
+
+
+GROUPS = {
+    "one cause, two properties": ([("safety", "A", "a"), ("safety", "B", "a")], [["A", "B"]]),
+    "two causes, one property": ([("safety", "A", "a"), ("safety", "A", "b")], [["A"], ["A"]]),
+    "a cause with one more guard": ([("safety", "B", "ab"), ("safety", "A", "a")], [["A", "B"]]),
+    "a deviation and its harm": ([("deviation", "a", "a"), ("safety", "A", "a")], [["A"]]),
+    "an unrelated deviation": ([("deviation", "b", "b"), ("safety", "A", "a")], [["A"], ["b"]]),
+    "a deviation after another": ([("deviation", "a", "a"), ("deviation", "b", "ab")], [["a", "b"]]),
+    "the same panic twice": ([("panic", "P", "", "x"), ("panic", "P", "", "x")], [["P"]]),
+    "a standstill after a deviation": ([("deviation", "a", "a"), ("standstill", "L", "a")], [["L", "a"]]),
+    "a panic after a deviation": ([("deviation", "a", "a"), ("panic", "P", "a", "x")], [["P", "a"]]),
+    "a standstill that needs no deviation": (
+        [("deviation", "a", "a"), ("standstill", "L", "a"), ("standstill", "L")],
+        [["L"], ["a"]],
+    ),
+    "two panics": ([("panic", "P", "", "x"), ("panic", "P", "", "y")], [["P"], ["P"]]),
+    "a panic that needs no guard": ([("panic", "P", "a", "x"), ("panic", "P", "", "x")], [["P"]]),
+    "a standstill after a bug": ([("safety", "A", "a"), ("standstill", "L", "a", "read")], [["A"], ["L"]]),
+    "a second bug beside a frequent one": (
+        [("safety", "A", "a"), ("safety", "B", "ab"), ("deviation", "b", "b")],
+        [["A"], ["B"]],
+    ),
+    "two standstills": ([("standstill", "A", "", "election"), ("standstill", "L", "", "read")], [["A"], ["L"]]),
+    "other circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "s")], [["A", "A"]]),
+    "more circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "rs")], [["A"]]),
+    "the most severe first": ([("standstill", "L"), ("panic", "P"), ("safety", "A")], [["A"], ["P"], ["L"]]),
+}
+"""The arguments of some reproductions, and the rules of each finding's reproductions."""
+
+
+@pytest.mark.parametrize(("reproductions", "rules"), GROUPS.values(), ids=GROUPS)
+def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, ...]], rules: list[list[str]]) -> None:
+    findings = merge_findings(found(*each) for each in reproductions)
+    assert [[each.symptom.rule for each in finding.reproductions] for finding in findings] == rules
+
+
+def test_a_deviation_names_the_standstill_that_follows_it() -> None:
+    deviation = found("deviation", "a", "a")
+    findings = merge_findings([deviation, found("standstill", "L", "a")])
+    rows = dict(deviation_facts(deviation, AdapterJudgement("", 0, "", "", findings=tuple(findings))))
+    assert rows["unsafe"].endswith("the deviation precedes finding 1")
+
+
+def test_a_repeatable_reproduction_is_the_main_one() -> None:
+    once = found("safety", "A", "a")
+    once = replace(once, saved=msgspec.structs.replace(once.saved, is_repeated=False))
+    (finding,) = merge_findings([once, found("safety", "B", "a")])
+    assert finding.rule == "B"
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "bugs",
+    [
+        ("compare-term-only",),
+        ("half-rounded-down",),
+        pytest.param(
+            ("forget-log",),
+            marks=pytest.mark.xfail(reason="a crash within a step shows the lost log as a second cause", strict=True),
+        ),
+        ("compare-term-only", "read-locally-without-leader"),
+    ],
+    ids=" and ".join,
+)
+def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
+    def find_kinds(seed: int) -> list[str]:
+        findings = sampled(with_bugs(*bugs), 20_000, seed=seed).findings
+        return [finding.kind for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
+
+    # A seed may miss a bug, but it must not report one twice.
+    kinds = discover(find_kinds, lambda kinds: kinds.count("safety") >= len(bugs))
+    assert kinds == ["safety"] * len(bugs)
+
+
+def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:
+    (finding,) = merge_findings([replace(found("standstill", "Liveness"), unmet_goal="1 stays in joint consensus")])
+    assert finding.title == "liveness violation: 1 stays in joint consensus"
+
+
+def test_a_rare_bug_does_not_shrink_into_a_known_one() -> None:
+    """A read fails before the first election, and also after a restart."""
+    seen: list[str] = []
+
+    def fail_at_reads(request: Mapping[str, Any], ask: Ask) -> Any:
+        seen[:] = [] if request["do"] == "begin" else [*seen, request["do"]]
+        fails = request["do"] == "read" and ("restart" in seen or "timeout" not in seen)
+        return {"error": "boom"} if fails else ask(request)
+
+    def run(*requests: str) -> Reproduction:
+        events = tuple(ClusterEvent(number, do, "1") for number, do in enumerate(requests, 1))
+        return replayed(adapter, Schedule(ClusterSetup(("1",)), events)).findings[0].main
+
+    adapter = Changed(fail_at_reads)
+    frequent, rare = run("read"), run("crash", "restart", "timeout", "heartbeat", "read")
+    assert not rare.pattern.find_match([frequent.pattern])
+    assert shrunk_reproduction(adapter, rare, 1_000, lambda: False).pattern == frequent.pattern
+    kept = shrunk_reproduction(adapter, rare, 1_000, lambda: False, [frequent.pattern])
+    assert [event.do for event in kept.saved.events] == ["crash", "restart", "timeout", "read"]

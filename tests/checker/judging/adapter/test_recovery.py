@@ -1,0 +1,417 @@
+"""A library that stops is a standstill. One that is only slow, or that has no quorum, is not."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.judging.adapter import ScriptedCluster, replay_schedule
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.findings.reproductions import violation_symptom
+from raftproof.judging.adapter.findings.saved import write_schedule
+from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.queued_reference import queued_adapter
+from raftproof.judging.adapter.recovery.run import MAX_LOOP_EVENTS, recover
+from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.judging.report.text import report_text
+from raftproof.kit import Cluster, Host
+from tests.checker.judging.adapter.adapters import (
+    Ask,
+    Changed,
+    mutant,
+    replayed,
+    reproduce,
+    responding,
+    sampled,
+    schedule_of,
+)
+
+Script = Callable[[ScriptedCluster], object]
+
+IDLE = Schedule(ClusterSetup(), (), down=())
+
+
+def after(script: Script, adapter: Adapter, down: str = "", servers: str = "123") -> FinishedRun:
+    """Return the recovery after a script."""
+    return replay(adapter, schedule_of(script, adapter, servers)._replace(down=tuple(down)))
+
+
+def leave_one_behind(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123", "a")
+    cluster.replicate("1", "12", "b", "c", "d")
+
+
+def leave_two_leaders(cluster: ScriptedCluster) -> None:
+    leave_one_behind(cluster)
+    cluster.ask("propose", "1", value="lost")
+    cluster.take_over("2", "23")
+
+
+def test_a_recovery_restarts_servers_and_ends_when_all_have_a_new_entry() -> None:
+    cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup())
+    cluster.execute_at("timeout", "1")
+    cluster.execute_at("crash", "3")
+    assert recover(cluster) is None
+    assert not cluster.crashed
+    assert {state.commit for state in cluster.states.values()} == {2}
+
+
+def test_a_server_that_is_down_gets_no_event() -> None:
+    cluster, standstill = replay(ReferenceAdapter(), IDLE._replace(down=("1",)))
+    assert standstill is None
+    assert {event.server for event in cluster.events} == {"2", "3"}
+
+
+# Standstills
+
+
+class IgnoresRejections(Raft):
+    """A follower that has missed an entry never gets it."""
+
+    def handle_rejection(self, state: core.ServerState, *_: Any) -> core.Step:
+        return core.Step(state)
+
+
+class NeverLeavesJointConsensus(Raft):
+    def may_change(self, state: core.ServerState) -> bool:
+        return super().may_change(state) and not self.configuration(state).outgoing
+
+
+def in_joint_consensus() -> FinishedRun:
+    def script(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("change_voters", "1", add=[], remove=["3"])
+
+    return after(script, ReferenceAdapter(NeverLeavesJointConsensus))
+
+
+STANDSTILLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
+    "election": (lambda: replay(responding("timeout", {"steps": []}), IDLE), "Availability", "no leader is elected"),
+    "commit": (lambda: replay(responding("propose", {"steps": []}), IDLE), "Availability", "leader 1 commits no write"),
+    "catch-up": (
+        lambda: after(leave_one_behind, ReferenceAdapter(IgnoresRejections)),
+        "Liveness Under Synchrony",
+        "server 3 does not catch up",
+    ),
+    "joint consensus": (in_joint_consensus, "Liveness Under Synchrony", "leader 1 does not leave joint consensus"),
+    "read": (lambda: replay(responding("read", {"steps": []}), IDLE), "Liveness Under Synchrony", "1 answers no read"),
+    "transfer": (
+        lambda: replay(
+            mutant("stickiness-blocks-transfer"), Schedule(ClusterSetup(options=ClusterOptions(True)), (), ())
+        ),
+        "Liveness Under Synchrony",
+        "server 2 campaigns at the request of its leader, but is not elected",
+    ),
+}
+
+
+@pytest.mark.parametrize("goal", STANDSTILLS)
+def test_each_goal_can_be_missed(goal: str) -> None:
+    run, rule, reason = STANDSTILLS[goal]
+    cluster, standstill = run()
+    assert standstill is not None
+    assert (standstill.goal, cluster.violation.rule) == (goal, rule)
+    assert reason in cluster.violation.reason
+    assert standstill.start <= standstill.loop.start
+    assert len(standstill.loop) <= MAX_LOOP_EVENTS
+
+
+class StopsAfterOneWrite(ReferenceServer):
+    """Reads go through the log, but no entry gets through after the no-op and one write, as if a window were full."""
+
+    def read(self, name: str) -> None:
+        self.propose(name)
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if isinstance(message, core.AppendEntries) and self.state()["last"] >= 2:
+            message = replace(message, prev_log_index=2, entries=())
+        super().receive(sender, message)
+
+
+def test_a_stall_of_replication_is_not_taken_for_a_stall_of_reads() -> None:
+    assert replay(Cluster("", partial(StopsAfterOneWrite, Raft)), IDLE, patience=1).standstill.goal == "catch-up"
+
+
+class WaitsForAll(Raft):
+    def quorum(self, voters: int) -> int:
+        return voters
+
+
+def test_a_standstill_may_need_a_server_that_is_down() -> None:
+    assert replay(ReferenceAdapter(WaitsForAll), IDLE).standstill is None
+    assert replay(ReferenceAdapter(WaitsForAll), IDLE._replace(down=("2",))).standstill.down == ("2",)
+
+
+@pytest.mark.thorough
+class StopsApplying(ReferenceServer):
+    def applied(self) -> list[dict[str, Any]]:
+        return list(super().applied())[:1]
+
+
+class ReadsWaitForAll(Raft):
+    def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
+        return all(state.acked_round[peer] >= read.read_round for peer in self.peers(state))
+
+
+def test_a_state_machine_that_gets_no_entries_is_a_standstill() -> None:
+    assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).standstill.goal == "apply"
+
+
+def test_reads_must_be_answered_while_a_minority_is_down() -> None:
+    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE).standstill is None
+    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE._replace(down=("3",))).standstill.goal == "read"
+
+
+def test_a_replay_without_heartbeats_is_no_accept() -> None:
+    schedule = schedule_of(leave_one_behind, ReferenceAdapter())._replace(down=())
+    assert replayed(responding("heartbeat", {"unsupported": "no"}), schedule).verdict == "inconclusive"
+
+
+def test_the_suite_tries_recoveries_without_a_minority() -> None:
+    judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
+    assert judgement.findings[0].kind == "standstill"
+    assert len(judgement.findings[0].main.saved.down) == 1
+    assert f"1. liveness violation: {judgement.findings[0].main.violation.reason}" in str(judgement)
+
+
+@pytest.mark.parametrize(("servers", "down"), [(3, "12"), (4, "12"), (2, "1"), (1, "1")])
+def test_no_recovery_is_owed_without_a_quorum(servers: int, down: str) -> None:
+    cluster, standstill = replay(ReferenceAdapter(), Schedule(ClusterSetup().resized(servers), (), tuple(down)))
+    assert (standstill, cluster.violation) == (None, None)
+
+
+def test_no_recovery_is_owed_without_a_quorum_of_an_uncommitted_configuration() -> None:
+    def remove_a_follower(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("change", "1", member="3", to="removed")
+
+    cluster, standstill = after(remove_a_follower, ReferenceAdapter(), down="2")
+    assert (standstill, cluster.violation) == (None, None)
+
+
+def test_endless_messages_end_the_recovery() -> None:
+    ids = count()
+    state = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+
+    def chatter(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] == "begin":
+            return ask(request)
+        message = {"type": "Other", "id": next(ids), "from": "1", "to": "1", "term": 0}
+        return {"steps": [{"server": "1", "event": "other", "state": state, "sends": [message]}]}
+
+    schedule = Schedule(ClusterSetup().resized(1), (), ())
+    assert replay(Changed(chatter), schedule, patience=1).standstill.goal == "election"
+
+
+def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.judging.adapter.recovery.run.MAX_MESSAGES", 200)
+    cluster = ScriptedCluster(queued_adapter(), options=ClusterOptions(pending_writes=True), judged=False)
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    cluster.stalled = {"2"}
+    cluster.ask("propose", "1", value="a")
+    cluster.settle("123")
+    for _ in range(400):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("12")
+    assert recover(cluster, down=["3"], patience=1) is None
+
+
+def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
+    adapter = ReferenceAdapter(IgnoresRejections)
+    file = tmp_path / "found.json"
+    saved = replayed(adapter, after(leave_one_behind, adapter).schedule).findings[0].main.saved
+    write_schedule(saved, file)
+    judgement = replay_schedule(adapter, file)
+    assert judgement.findings[0].main.saved == saved
+    assert "gets a refusal from server" in report_text(adapter_report(judgement)).partition("These steps repeat:")[2]
+    loop = [step for step in narrate_schedule(saved).steps if step.repeats]
+    assert 0 < len(loop) == len(saved.steps) - saved.loop_start
+    assert "These steps repeat" in loop[0].heading
+    assert replay_schedule(ReferenceAdapter(), file).is_accepted
+
+
+@pytest.mark.thorough
+def test_a_standstill_is_shrunk() -> None:
+    adapter = ReferenceAdapter(IgnoresRejections)
+    run = after(leave_one_behind, adapter)
+    found = reproduce(adapter, run, violation_symptom(run))
+    assert found.is_repeated
+    assert found.length <= 12 < found.original_length
+
+
+# Correct libraries with other habits
+
+
+def is_rejection(message: core.Message) -> bool:
+    return isinstance(message, core.AppendEntriesResponse) and not message.success
+
+
+class ResendsRarely(ReferenceServer):
+    """A leader keeps its followers quiet with heartbeats, but resends entries only at every 20th."""
+
+    heartbeats = 1
+
+    def heartbeat(self) -> None:
+        self.heartbeats += 1
+        super().heartbeat()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if self.heartbeats % 20 == 0 or not is_rejection(message) or message.term > self.server.current_term:
+            super().receive(sender, message)
+
+
+class StepsDownAtTimeout(Raft):
+    def handle_election_timeout(self, state: core.ServerState) -> core.Step:
+        is_leader = state.role is core.Role.LEADER
+        return self.handle_check_quorum(state) if is_leader else super().handle_election_timeout(state)
+
+
+class NeverRests(Raft):
+    """Each response causes a new request."""
+
+    def handle_append_entries_response(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        after, outputs = super().handle_append_entries_response(state, follower, response)
+        is_sent = any(isinstance(each, core.Send) and each.to == follower for each in outputs)
+        if after.role is core.Role.LEADER and follower in self.peers(after) and not is_sent:
+            outputs += (self.send_append_or_snapshot(after, follower),)
+        return core.Step(after, outputs)
+
+
+class StickyLeader(ReferenceServer):
+    """A leader ignores vote requests (thesis, 4.2.3). Only the responses to its heartbeats tell it a newer term."""
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        is_unasked = isinstance(message, core.RequestVote) and not message.is_transfer
+        if self.server.role is not core.Role.LEADER or not is_unasked:
+            super().receive(sender, message)
+
+
+HABITS: dict[str, Callable[[Host], ReferenceServer]] = {
+    "resends rarely": partial(ResendsRarely, Raft),
+    "steps down at a timeout": partial(ReferenceServer, StepsDownAtTimeout),
+    "resends rarely and steps down": partial(ResendsRarely, StepsDownAtTimeout),
+    "never rests": partial(ReferenceServer, NeverRests),
+    "sticky leader": partial(StickyLeader, Raft),
+}
+
+
+@pytest.mark.parametrize("down", ["", "1", "2"])
+@pytest.mark.parametrize("script", [leave_one_behind, leave_two_leaders])
+@pytest.mark.parametrize("habit", HABITS)
+def test_a_habit_is_no_standstill(habit: str, script: Script, down: str) -> None:
+    cluster = after(script, Cluster(habit, HABITS[habit]), down).cluster
+    assert cluster.violation is None
+    live = [server for server in cluster.servers if server not in down]
+    assert all(cluster.committed_log[-1].data.startswith("w") and cluster.states[server].commit for server in live)
+
+
+class BacksUpAtHeartbeats(StepsDownAtTimeout):
+    """After a rejection, it tries the entry before at its next heartbeat."""
+
+    def handle_rejection(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        if not self.counts_rejection(state, follower, response):
+            return core.Step(state)
+        return core.Step(self.probing_from(state, follower, response.index))
+
+
+def test_a_leader_that_needs_long_for_its_only_follower_is_not_deposed() -> None:
+    def leave_one_far_behind(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "12")
+        for value in range(30):
+            cluster.replicate("1", "12", f"v{value}")
+        cluster.take_over("2", "12")
+
+    assert after(leave_one_far_behind, ReferenceAdapter(BacksUpAtHeartbeats), down="1").cluster.violation is None
+
+
+def test_the_same_time_passes_on_all_servers() -> None:
+    schedule = schedule_of(leave_two_leaders, ReferenceAdapter())
+    events = replay(ReferenceAdapter(), schedule._replace(down=())).cluster.events[len(schedule.events) :]
+    intervals = [event.server for event in events if event.do == "heartbeat"]
+    assert intervals.count("1") == intervals.count("2") == intervals.count("3") > 0
+
+
+def test_a_removed_server_takes_no_part() -> None:
+    def remove_one_and_leave_one_behind(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "1234")
+        cluster.replicate("1", "1234")
+        cluster.ask("change", "1", member="4", to="removed")
+        cluster.replicate("1", "12", "a")
+
+    adapter = Cluster("slow", HABITS["resends rarely"])
+    schedule = schedule_of(remove_one_and_leave_one_behind, adapter, "1234")
+    cluster = replay(adapter, schedule._replace(down=())).cluster
+    assert cluster.violation is None
+    assert {event.server for event in cluster.events[len(schedule.events) :]} == {"1", "2", "3"}
+
+
+class ResendsOnlyAfterAWrite(ReferenceServer):
+    has_new_write = False
+
+    def propose(self, value: str) -> None:
+        self.has_new_write = True
+        super().propose(value)
+
+    def heartbeat(self) -> None:
+        self.has_new_write = False
+        super().heartbeat()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if self.has_new_write or not is_rejection(message):
+            super().receive(sender, message)
+
+
+def test_a_follower_must_catch_up_without_a_new_write() -> None:
+    assert after(leave_one_behind, Cluster("lazy", partial(ResendsOnlyAfterAWrite, Raft))).standstill.goal == "catch-up"
+
+
+def test_a_sticky_leader_of_an_old_term_gets_heartbeats() -> None:
+    def outrun_the_leader(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("timeout", "3")
+
+    cluster = after(outrun_the_leader, Cluster("sticky", HABITS["sticky leader"]), down="2").cluster
+    assert cluster.violation is None
+    assert cluster.states["1"].term == cluster.states["3"].term > 1
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("habit", HABITS)
+def test_the_suite_accepts_a_habit(habit: str) -> None:
+    slow = ["back-off", "replicate-in-time"] if "resends rarely" in habit else []
+    judgement = sampled(Cluster(habit, HABITS[habit]), 25_000, servers=None, allow=slow)
+    assert judgement.is_accepted, report_text(adapter_report(judgement))
+
+
+class FloodingServer(ReferenceServer):
+    """Answers each response with a heartbeat, but never a read."""
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        super().receive(sender, message)
+        if isinstance(message, core.AppendEntriesResponse):
+            self.heartbeat()
+
+    def read(self, name: str) -> None:
+        pass
+
+
+def test_a_flood_of_messages_ends_a_recovery_early() -> None:
+    cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
+    assert recover(cluster, patience=2)
+    assert len(cluster.executed) < 2_000
+    assert "answers no read" in cluster.violation.reason

@@ -1,0 +1,87 @@
+"""The reference is accepted, on every network and in clusters of every size; one that does nothing is not."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.judging.adapter.queued_reference import queued_adapter
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS
+from raftproof.model import Network
+from tests.checker.judging.adapter.adapters import COMMAND, Ask, Changed, sampled
+from tests.support.marks import thorough, thorough_except
+from tests.support.seeds import discover
+
+
+@pytest.mark.parametrize("network", thorough_except(Network, Network.DUPLICATING))
+@pytest.mark.parametrize("servers", [thorough(1), thorough(2), 3, thorough(5)])
+def test_the_reference_is_accepted(network: Network, servers: int) -> None:
+    judgement = sampled(ReferenceAdapter(), 1_500, servers=servers, network=network)
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.checked > 300
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_every_activity_occurs(is_queued: bool) -> None:
+    def find_missing(seed: int) -> set[str]:
+        judgement = sampled(queued_adapter() if is_queued else ReferenceAdapter(), 20_000, servers=None, seed=seed)
+        assert judgement.is_accepted, str(judgement)
+        return {needed for name, needed in NEEDED_REQUESTS.items() if not judgement.statistics.get(name)}
+
+    discover(find_missing, lambda missing: missing == (set() if is_queued else {"pending_writes"}), of=3)
+
+
+def test_the_same_seed_asks_for_the_same() -> None:
+    def asked(seed: int) -> list[Mapping[str, Any]]:
+        requests: list[Mapping[str, Any]] = []
+
+        def note(request: Mapping[str, Any], ask: Ask) -> Any:
+            requests.append(request)
+            return ask(request)
+
+        sampled(Changed(note), 10, seed=seed, servers=2)
+        return requests
+
+    assert asked(1) == asked(1) != asked(2)
+
+
+@pytest.mark.thorough
+def test_in_a_process_it_is_the_same_as_in_this_one() -> None:
+    judgement = sampled(COMMAND, 100)
+    here = sampled(ReferenceAdapter(), 100)
+    assert judgement.is_accepted
+    assert (judgement.checked, judgement.sampled, judgement.statistics) == (here.checked, here.sampled, here.statistics)
+
+
+def lazy(request: Mapping[str, Any], ask: Ask) -> Any:
+    """Let servers do nothing."""
+    return ask(request) if request["do"] in ("begin", "restart") else {"steps": []}
+
+
+def busy(request: Mapping[str, Any], ask: Ask) -> Any:
+    """Let nobody be a client."""
+    return {"steps": []} if request["do"] == "propose" else ask(request)
+
+
+@pytest.mark.parametrize(("change", "goal"), [(lazy, "election"), (busy, "commit")])
+def test_an_adapter_that_does_nothing_is_rejected(change: Any, goal: str) -> None:
+    judgement = sampled(Changed(change), 100, fail_fast=True)
+    assert judgement.verdict == "reject"
+    assert judgement.findings[0].main.symptom[:3] == ("standstill", "Availability", goal)
+
+
+def test_an_adapter_that_cannot_crash_within_a_step_crashes_after_it() -> None:
+    """So it can replay the schedule of another adapter."""
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        assert "crash_after" not in request
+        return ask(request) | ({"can": []} if request["do"] == "begin" else {})
+
+    run = AdapterCluster(Changed(change), ClusterSetup())
+    assert run.execute(ClusterEvent(1, "timeout", "1", crash_after=1))
+    assert run.crashed == {"1"}
+    assert run.execute(ClusterEvent(2, "restart", "1"))

@@ -1,0 +1,243 @@
+"""Runs with ticks reveal faulty timers and leases, and accept correct ones."""
+
+import re
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, ClassVar
+
+import pytest
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.judging.adapter import AdapterJudgement
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.findings.reproductions import violation_symptom
+from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.recovery import recover
+from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.judging.adapter.reference_timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.text import report_text
+from raftproof.kit import Cluster
+from tests.checker.judging.adapter.adapters import is_rejected, replayed, reproduce, sampled
+from tests.checker.judging.adapter.test_recovery import IgnoresRejections
+from tests.checker.judging.adapter.test_self_check import checked
+from tests.support.seeds import discover
+
+SETUP = ClusterSetup(options=ClusterOptions(ticks=True))
+IDLE = Schedule(SETUP, (), down=())
+
+
+def adapter_of(server: type[ReferenceServer] = ReferenceServer, **attributes: object) -> Adapter:
+    return Cluster(server.__name__, partial(type(server.__name__, (server,), attributes), Raft))
+
+
+def with_ticks(adapter: Adapter, requests: int, seed: int = 0) -> AdapterJudgement:
+    return sampled(adapter, requests, only=["ticks"], seed=seed, fail_fast=True)
+
+
+def working_cluster(adapter: Adapter) -> AdapterCluster:
+    cluster = AdapterCluster(adapter, SETUP)
+    assert recover(cluster, tests_leader=False) is None
+    return cluster
+
+
+def pass_time_without_messages(cluster: AdapterCluster, ticks: int) -> None:
+    for server in cluster.clocks.order * ticks:
+        assert cluster.execute_at("tick", server)
+
+
+def test_a_run_has_either_ticks_or_requests_for_timers() -> None:
+    assert not AdapterCluster(ReferenceAdapter(), ClusterSetup()).execute_at("tick", "1")
+    cluster = AdapterCluster(ReferenceAdapter(), SETUP)
+    assert not any(cluster.execute_at(do, "1") for do in ("timeout", "heartbeat", "check_quorum"))
+
+
+def test_only_running_servers_hold_back_a_clock() -> None:
+    cluster = AdapterCluster(ReferenceAdapter(), SETUP.resized(2))
+    assert [cluster.execute_at("tick", "1") for _ in range(3)] == [True, True, False]
+    cluster.execute_at("crash", "2")
+    assert cluster.execute_at("tick", "1")
+
+
+def test_the_step_of_a_tick_names_its_timer() -> None:
+    cluster = working_cluster(ReferenceAdapter())
+    first = len(cluster.steps)
+    pass_time_without_messages(cluster, MAX_ELECTION_TICKS)
+    assert {step.event for step in cluster.steps[first:]} == {"heartbeat", "timeout", "check_quorum"}
+
+
+@pytest.mark.parametrize("ticks", range(MAX_ELECTION_TICKS + 1))
+def test_a_timer_that_was_about_to_expire_before_the_recovery_is_no_disturbance(ticks: int) -> None:
+    cluster = working_cluster(ReferenceAdapter())
+    pass_time_without_messages(cluster, ticks)
+    assert (recover(cluster), cluster.violation) == (None, None)
+
+
+def test_the_reference_is_accepted() -> None:
+    assert with_ticks(ReferenceAdapter(), 2_000).is_accepted
+
+
+# Faulty timers
+
+
+class NotResetByHeartbeats(ReferenceServer):
+    def receive(self, sender: str, message: core.Message) -> None:
+        if not (isinstance(message, core.AppendEntries) and not message.entries and self.timers):
+            super().receive(sender, message)
+            return
+        timers, self.timers = self.timers, None
+        super().receive(sender, message)
+        self.timers = timers
+
+
+class CountsNoResponses(ReferenceTimers):
+    def note_message(self, state: core.ServerState, sender: int, message: core.Message) -> None:
+        if state.role is not core.Role.LEADER:
+            super().note_message(state, sender, message)
+
+
+class ResetByRefusedVotes(ReferenceTimers):
+    """A server with a stale log and a short timeout keeps the only server that can win from campaigning."""
+
+    def note_message(self, state: core.ServerState, sender: int, message: core.Message) -> None:
+        super().note_message(state, sender, message)
+        if isinstance(message, core.VoteRequest):
+            self.reset_election()
+
+
+@pytest.mark.parametrize(
+    ("adapter", "reason"),
+    [
+        (adapter_of(NotResetByHeartbeats), "campaigns, although it has heard its leader"),
+        (adapter_of(timers_class=CountsNoResponses), "steps down, although a quorum has just answered it"),
+    ],
+)
+def test_a_timer_must_not_disturb_a_working_leader(adapter: Adapter, reason: str) -> None:
+    violation = replay(adapter, IDLE).cluster.violation
+    assert violation.rule == "Leader Stability"
+    assert reason in violation.reason
+
+
+@pytest.mark.thorough
+def test_a_timer_that_refused_votes_reset_is_found() -> None:
+    judgement = discover(partial(with_ticks, adapter_of(timers_class=ResetByRefusedVotes), 90_000), is_rejected, of=3)
+    assert judgement.findings[0].main.unmet_goal == "no leader is elected"
+
+
+# Leases
+
+
+class NeverChecksQuorum(ReferenceTimers):
+    def hears_quorum(self, *_: object) -> bool:
+        return True
+
+
+class ReadsByLease(ReferenceServer):
+    """Each heartbeat is a read of the leader's own. Once it is confirmed, a lease counts from the time of sending."""
+
+    OWN_READS = 1_000_000
+    lease_ticks = 3  # floor((5 - 1) / 1.25)
+    timers_class = NeverChecksQuorum
+    unsupported: ClassVar[Mapping[str, str]] = dict.fromkeys(("transfer", "change", "change_voters"), "ends a lease")
+    can = ("pre_vote", "tick")
+
+    def start(self) -> None:
+        super().start()
+        self.lease = (0, 0)
+
+    def heartbeat(self) -> None:
+        super().heartbeat()
+        if self.timers:
+            self._step(core.ReadRequest(self.OWN_READS + self.timers.now))
+
+    def _run_state_machine(self, output: Any) -> None:
+        if isinstance(output, core.ReadReady) and output.request_id >= self.OWN_READS:
+            self.lease = (self.server.current_term, output.request_id - self.OWN_READS + self.lease_ticks)
+        super()._run_state_machine(output)
+
+    def read(self, name: str) -> None:
+        leads = self.server.role is core.Role.LEADER
+        if self.timers and leads and (self.server.current_term, self.timers.now) < self.lease:
+            self.host.answer(name, len(self.machine))
+        else:
+            super().read(name)
+
+
+@pytest.mark.thorough
+def test_the_documented_lease_is_accepted() -> None:
+    judgement = with_ticks(adapter_of(ReadsByLease), 30_000)
+    # Without quorum checks, only the lease keeps a deposed leader from answering.
+    assert {finding.rule for finding in judgement.findings} <= {"step-down-without-a-quorum"}, str(judgement)
+
+
+@pytest.mark.thorough
+def test_a_lease_that_ignores_the_drift_gives_a_stale_read() -> None:
+    judgement = discover(partial(with_ticks, adapter_of(ReadsByLease, lease_ticks=5), 90_000), is_rejected, of=3)
+    found = judgement.findings[0].main
+    assert (found.symptom.kind, found.saved.events[-1].do, found.saved.options.ticks) == ("safety", "read", True)
+
+
+# Reports
+
+
+def test_a_story_folds_idle_ticks() -> None:
+    text = report_text(adapter_report(replayed(adapter_of(NotResetByHeartbeats), IDLE)))
+    assert re.search(r"  1\. server \d starts an election for term 1, after \d+ ticks", text)
+
+
+def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> None:
+    adapter = ReferenceAdapter(IgnoresRejections)
+    cluster = working_cluster(adapter)
+    cluster.execute_at("propose", cluster.running_leaders()[0])
+    run = FinishedRun(cluster, recover(cluster, patience=1))
+    found = reproduce(adapter, run, violation_symptom(run), max_requests=1)
+    assert found.is_repeated
+    assert not found.saved.options.ticks
+
+
+@pytest.mark.parametrize(
+    ("declared", "reason"),
+    [
+        ({"min_election_ticks": 10, "max_election_ticks": 19}, "a follower campaigns only"),
+        ({"min_election_ticks": 3, "max_election_ticks": 4}, "has not campaigned 4 ticks after"),
+    ],
+)
+def test_the_self_check_compares_the_timers_with_the_declared_clock(declared: dict[str, int], reason: str) -> None:
+    questions = checked(adapter_of(declared_clock=CLOCK | declared)).questions
+    (failed,) = [question for question in questions if question.answer == "no"]
+    assert reason in failed.reason
+
+
+@pytest.mark.parametrize(
+    ("field", "value"), [("heartbeat_ticks", 5), ("max_election_ticks", 10**9), ("max_drift", 1e308)]
+)
+def test_an_unusable_clock_is_refused(field: str, value: float) -> None:
+    with pytest.raises(AdapterError, match=f"[Ee]xpected .*{field}"):
+        AdapterCluster(adapter_of(declared_clock=CLOCK | {field: value}), SETUP)
+
+
+@pytest.mark.parametrize("values", [[], 3])
+def test_an_option_without_a_list_of_values_is_named(values: object) -> None:
+    with pytest.raises(AdapterError, match=r"invalid declared_options\['window'\]"):
+        AdapterCluster(adapter_of(declared_options={"window": values}), SETUP)
+
+
+class HasFineClock(ReferenceServer):
+    """Its timers advance at every 30th tick, so a timeout of five such steps may end after 121 ticks."""
+
+    declared_clock: ClassVar = {"heartbeat_ticks": 60, "min_election_ticks": 121, "max_election_ticks": 270}
+    ticks = 0
+
+    def advance_clock(self) -> None:
+        self.ticks += 1
+        if self.ticks % 30 == 0:
+            super().advance_clock()
+
+
+@pytest.mark.thorough
+def test_a_run_outlasts_a_long_election_timeout() -> None:
+    judgement = with_ticks(adapter_of(HasFineClock), 1)
+    assert not judgement.findings
+    assert judgement.statistics["elections won"] > 0

@@ -1,0 +1,167 @@
+"""Long histories with timeouts are decided, and each shortcut for them agrees with trying all orders."""
+
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from raftproof.judging.history import ClientCall, Operation, Register, explanation, judge_history, linearizability
+from raftproof.judging.history.events import cut
+from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.models.workloads import Queue
+from tests.checker.judging.history.brute import is_legal, is_linearizable
+from tests.checker.judging.history.long_histories import Shape
+from tests.checker.judging.history.simulated import WORLDS, World, calls_of, faulty
+from tests.conftest import cases
+from tests.support.marks import thorough, thorough_among
+
+KINDS = [
+    "register",
+    "unique",
+    "unique-cas",
+    "keyvalue",
+    "etcd",
+    "counter",
+    "queue",
+    "bank",
+    "list-append",
+    "rw-register",
+]
+
+SEEDS = st.integers(0, 2**32)
+
+
+@pytest.mark.parametrize("kind", thorough_among(KINDS, "bank", "counter"))
+def test_a_valid_history_needs_few_configurations(kind: str, tmp_path: Path) -> None:
+    shape = Shape(kind, 2_000, clients=10, timeouts=0.02)
+    (tmp_path / "history").write_text(shape.text())
+    assert judge_history(tmp_path / "history", model=shape.model, max_configurations=60_000).verdict == "accept"
+
+
+@pytest.mark.parametrize(
+    "kind", ["register", thorough("unique"), thorough("unique-cas"), "counter", "queue", thorough("bank")]
+)
+def test_a_late_fault_is_found(kind: str, tmp_path: Path) -> None:
+    shape = Shape(kind, 2_000, clients=10, timeouts=0.02, fault=0.9)
+    (tmp_path / "history").write_text(shape.text())
+    judgement = judge_history(tmp_path / "history", model=shape.model, max_configurations=60_000, shrink=False)
+    assert judgement.impossible is not None
+    assert judgement.impossible.completion_line > 3_500
+
+
+def test_a_useless_initial_value_costs_no_search(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a written value as the initial one, values are no longer unique, and a whole search would be needed."""
+    (tmp_path / "history").write_text(Shape("unique", 1_000, clients=20, timeouts=0.02, fault=0.9).text())
+    limits = []
+
+    def search(calls: Any, steps: Any, budget: Any, limit: int) -> linearizability.SearchResult:
+        limits.append(limit)
+        return linearizability.search(calls, steps, budget, limit)
+
+    monkeypatch.setattr(explanation, "search", search)
+    assert judge_history(tmp_path / "history").verdict == "reject"
+    assert max(limits) <= explanation.MAX_TRIAL_STEPS
+
+
+def with_fresh_values(world: World, ask: Callable[[Random, int], Operation]) -> World:
+    fresh = count(1)
+    return World(world.model, lambda random: ask(random, next(fresh)), world.answer, lambda random: random.randrange(6))
+
+
+def ask_unique(random: Random, fresh: int) -> Operation:
+    return random.choice([Operation("read"), Operation("write", None, fresh)])
+
+
+def ask_unique_cas(random: Random, fresh: int) -> Operation:
+    return random.choice([ask_unique(random, fresh)] * 2 + [Operation("cas", None, (random.randrange(fresh), fresh))])
+
+
+def ask_etcd(random: Random, fresh: int) -> Operation:
+    key = random.choice("ab")
+    return random.choice([Operation("get", key), Operation("put", key, random.choice([fresh, fresh, 0]))])
+
+
+def ask_queue(random: Random, fresh: int) -> Operation:
+    return random.choice([Operation("enqueue", None, fresh), Operation("dequeue")])
+
+
+def answer_queue(state: dict[str, Any], operation: Operation) -> Any:
+    elements = state.get("", ())
+    state[""] = (*elements, operation.value) if operation.function == "enqueue" else elements[1:]
+    return elements[0] if elements and operation.function == "dequeue" else None
+
+
+def world_of(kind: str) -> World:
+    asks = {"unique": ask_unique, "unique-cas": ask_unique_cas, "etcd": ask_etcd, "queue": ask_queue}
+    worlds = WORLDS | {"queue": World(Queue(()), lambda _: Operation(""), answer_queue, lambda _: None)}
+    return with_fresh_values(worlds.get(kind, WORLDS["register"]), asks[kind]) if kind in asks else WORLDS[kind]
+
+
+def faulty_calls(kind: str, seed: int, size: int) -> list[ClientCall]:
+    return calls_of(faulty(world_of(kind), Random(seed), size, processes=3))
+
+
+@pytest.mark.parametrize("kind", ["register", "unique", "unique-cas", "keyvalue", "etcd", "queue"])
+@settings(max_examples=cases(2_000, part=25))
+@given(SEEDS, st.integers(3, 6))
+def test_the_verdict_is_that_of_brute_force(kind: str, seed: int, size: int) -> None:
+    """With a first turn of no size, the shortcuts are asked after a few configurations."""
+    events = faulty(world_of(kind), Random(seed), size, processes=3)
+    model = world_of(kind).model
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(linearizability, "FIRST_TURN_SIZE", 1)
+        patch.setattr(linearizability, "GREEDY_STEPS", seed % 4)
+        judgement = judge_history(events, model=model)
+    parts = {call.operation.key if kind == "keyvalue" else None for call in judgement.history.calls}
+    calls = [[call for call in judgement.history.calls if key in (None, call.operation.key)] for key in parts]
+    assert (judgement.verdict != "reject") == all(is_linearizable(model, each) for each in calls)
+
+
+@settings(max_examples=cases(3_000, part=10))
+@given(SEEDS, st.integers(3, 7))
+def test_unique_values(seed: int, size: int) -> None:
+    calls = faulty_calls("unique", seed, size)
+    unique = Register().unique_values(calls)
+    assert unique is not None
+    order = unique.linearization()
+    assert (order is not None) == is_linearizable(Register(), calls)
+    if order is None:
+        end = unique.first_impossible().end
+        assert [is_linearizable(Register(), list(cut(calls, until))) for until in (end - 1, end)] == [True, False]
+    else:
+        assert is_legal(Register(), order)
+        assert {call for call in calls if call.completed} <= {*order}
+        assert not any(b.completed and b.end < a.invoked for at, a in enumerate(order) for b in order[at:])
+
+
+@pytest.mark.parametrize("kind", ["register", "unique-cas"])
+@settings(max_examples=cases(3_000, part=10))
+@given(SEEDS)
+def test_a_plainly_stale_read_has_no_linearization(kind: str, seed: int) -> None:
+    calls = faulty_calls(kind, seed, 6)
+    simplified = Register().simplified(calls)
+    if any(Register().is_plainly_stale(call, simplified) for call in simplified if call.completed):
+        assert not is_linearizable(Register(), calls)
+
+
+@settings(max_examples=cases(3_000, part=10))
+@given(SEEDS, st.integers(6, 14))
+def test_a_queue_without_a_search_agrees_with_the_search(seed: int, size: int) -> None:
+    class Searched(Queue):
+        def fitted(self, history: Any) -> Queue:
+            return self
+
+    events = faulty(world_of("queue"), Random(seed), size, processes=4)
+    assert judge_history(events, model="queue").verdict == judge_history(events, model=Searched(())).verdict
+
+
+@given(SEEDS)
+def test_wrong_hints_change_no_verdict(seed: int) -> None:
+    events = faulty(world_of("etcd"), Random(seed), 5, processes=3)
+    hinted = Etcd(likely_changes={2: {"a": 1}, 3: {"b": 2}})
+    assert judge_history(events, model=hinted).verdict == judge_history(events, model="etcd").verdict

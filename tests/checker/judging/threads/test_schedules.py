@@ -1,0 +1,64 @@
+import json
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from raftproof.common.errors import FormatError
+from raftproof.judging.threads.generator import INGREDIENTS, RANDOM_ROUNDS, SCRIPTS, Ingredient, schedule_for
+from raftproof.judging.threads.reproductions import FORMAT, SavedRun, read_saved_run
+from raftproof.judging.threads.schedules import ScheduleStep
+
+SEEDS = range(150)
+
+
+def ingredients_of(step: ScheduleStep) -> set[Ingredient]:
+    rates = step.rates
+    has: dict[Ingredient, object] = {
+        "writes": step.do == "write" or (step.do == "recover" and step.count),
+        "crashes": step.do == "crash" or rates.crash,
+        "snapshots": rates.snapshot,
+        "pauses": rates.pause,
+        "late-requests": rates.delay_request,
+        "held-replies": rates.hold,
+        "transfers": step.do == "transfer",
+    }
+    return {name for name in has if has[name]}
+
+
+@pytest.mark.parametrize("omitted", INGREDIENTS)
+def test_schedules_have_exactly_the_allowed_ingredients(omitted: Ingredient) -> None:
+    allowed = set(INGREDIENTS) - {omitted}
+    steps = [step for seed in SEEDS for step in schedule_for(seed, allowed).schedule.steps]
+    assert set().union(*map(ingredients_of, steps)) == allowed
+
+
+@pytest.mark.parametrize("servers", [None, 2, 9])
+def test_every_schedule_can_be_saved_and_ends_with_a_recovery_of_all(servers: int | None, tmp_path: Path) -> None:
+    for seed in SEEDS[:40]:
+        schedule = schedule_for(seed, INGREDIENTS, servers).schedule
+        assert (schedule.steps[-1].do, schedule.steps[-1].servers) == ("recover", ())
+        (tmp_path / "saved").write_bytes(msgspec.json.encode(SavedRun(FORMAT, "", "", schedule)))
+        assert read_saved_run(tmp_path / "saved").schedule == schedule_for(seed, INGREDIENTS, servers).schedule
+
+
+def test_every_part_occurs() -> None:
+    assert {schedule_for(seed, INGREDIENTS).part for seed in SEEDS} == {RANDOM_ROUNDS, *(each.name for each in SCRIPTS)}
+
+
+@pytest.mark.parametrize(
+    ("step", "error"),
+    [
+        ({"do": "explode"}, "not a threads schedule"),
+        ({"do": "sleep", "duration": -1}, "not a threads schedule"),
+        ({"do": "crash", "servers": [3]}, "step 1 names a server outside the cluster of 3"),
+        ({"do": "recover", "duration": 1}, "expected a live majority, and at least 30 s"),
+        ({"do": "elect"}, "step 1 is 'elect': expected one server"),
+    ],
+)
+def test_an_invalid_step_is_refused(tmp_path: Path, step: dict[str, Any], error: str) -> None:
+    schedule = {"servers": 3, "seed": 0, "steps": [{"id": 1, "timeout": 1, **step}]}
+    (tmp_path / "saved").write_text(json.dumps({"format": FORMAT, "rule": "", "reason": "", "schedule": schedule}))
+    with pytest.raises(FormatError, match=error):
+        read_saved_run(tmp_path / "saved")

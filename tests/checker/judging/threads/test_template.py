@@ -1,0 +1,60 @@
+"""The template for a Raft with threads. Races within a step are found, and a mutex may be held during a wait."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from adapters.catalogue import ADAPTERS
+from raftproof.common.errors import UsageError
+from raftproof.judging.threads.api import judge_threads
+from tests.support.seeds import discover, first_run_seed
+from tests.support.toolchains import supported_go
+
+TEMPLATE = ADAPTERS / "templates/go_threads"
+
+
+def template_with(directory: Path, old: str, new: str) -> Path:
+    supported_go()
+    source = Path(shutil.copytree(TEMPLATE, directory / "template"), "raft.go")
+    assert source.read_text().count(old) == 1
+    source.write_text(source.read_text().replace(old, new))
+    return source.parent
+
+
+@pytest.mark.thorough
+def test_a_sleep_under_the_lock_is_accepted(tmp_path: Path) -> None:
+    slow = template_with(tmp_path, "\tr.commit(min(", "\ttime.Sleep(2 * time.Millisecond)\n\tr.commit(min(")
+    for folder in (TEMPLATE, slow):
+        judgement = judge_threads(folder, runs=300)
+        assert judgement.is_accepted, str(judgement)
+        assert judgement.statistics["commits"] == judgement.statistics["commits found on disks"] > 1_000
+
+
+@pytest.mark.thorough
+def test_a_race_between_two_critical_sections_is_found(tmp_path: Path) -> None:
+    folder = template_with(tmp_path, "\t\tr.countVote(votes)\n\t}\n}\n\nfunc (r *Raft) send", RACE)
+    found = discover(
+        lambda seed: judge_threads(folder, seed=first_run_seed(seed), fail_fast=True).findings,
+        lambda findings: findings and findings[0].main.symptom.kind == "safety",
+        of=3,
+    )[0].main
+    assert "a pause" in found.needs
+    assert any("(askForVote)" in each.event.place for each in found.timeline if each.event.fault)
+
+
+RACE = "\t\tr.mu.Unlock()\n\t\tr.mu.Lock()\n\t\tr.countVote(votes)\n\t}\n}\n\nfunc (r *Raft) send"
+
+
+@pytest.mark.thorough
+def test_a_vote_that_returns_in_a_later_election_is_found(tmp_path: Path) -> None:
+    """The classic bug of this style: the state is not checked again after a blocking call."""
+    folder = template_with(tmp_path, '"candidate" && r.CurrentTerm == args.Term', '"candidate"')
+    findings = discover(lambda seed: judge_threads(folder, seed=first_run_seed(seed), effort=0.3).findings, of=3)
+    assert {"lead-without-a-quorum"} in [finding.main.guards for finding in findings]
+
+
+def test_a_folder_without_a_simulation_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "main.go").write_text("package main\n")
+    with pytest.raises(UsageError, match='imports "raftproof/simulation"'):
+        judge_threads(tmp_path)

@@ -1,0 +1,19 @@
+"""Read and judge the events of etcd's raft as plain dictionaries, so that tests can change them."""
+
+import json
+from collections.abc import Collection
+from pathlib import Path
+
+from raftproof.judging.judgement import Judgement
+from raftproof.judging.trace.api import judge_trace
+from tests.checker.judging.trace.shown import Event
+
+
+def parse_events(trace: bytes) -> list[Event]:
+    return [json.loads(line)["event"] for line in trace.splitlines()]
+
+
+def judge_events(events: list[Event], directory: Path, allow: Collection[str] = ()) -> Judgement:
+    file = directory / "events.ndjson"
+    file.write_text("\n".join(json.dumps({"event": event}) for event in events))
+    return judge_trace(file, allow=allow)

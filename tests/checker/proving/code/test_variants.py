@@ -1,0 +1,114 @@
+"""Rules with their own options, fields and quorums: safe ones are proved, or deviate, and wrong ones are not proved."""
+
+from contextvars import copy_context
+from operator import attrgetter
+
+import pytest
+
+from raftimpl.core.raft import Raft
+from raftproof.proving import CodeOptions, prove_code
+from raftproof.proving.code import argument, spec_state
+from raftproof.proving.code.quorums import with_quorum_rules
+from raftproof.proving.liveness.theorems import prove_theorem as prove_law
+from tests.checker.proving.code import safe_rules as safe
+from tests.checker.proving.code.test_theorems import is_proved, result_of
+from tests.checker.proving.code.wrong_extensions import WRONG
+from tests.support.marks import thorough, thorough_except
+
+name_of = attrgetter("__name__")
+
+
+@pytest.mark.parametrize(
+    ("variant", "theorem"),
+    [
+        (safe.WaitsItsTurn, "Start"),
+        (safe.FlexibleQuorums, "Quorums"),
+        thorough(safe.HasAnUnusedField, "CheckQuorum"),
+        thorough(safe.OnlyLeadersHaveFields, "CheckQuorum"),
+        thorough(safe.OnlyLeadersHaveFields, "RequestVoteResponse"),
+        thorough(safe.VotesByPriority, "RequestVote"),
+        thorough(safe.VotesByPriority, "ElectionTimeout"),
+        thorough(safe.AllElectOneCommits, "RequestVoteResponse"),
+        thorough(safe.AllElectOneCommits, "AppendEntriesResponse"),
+    ],
+)
+def test_a_theorem_about_safe_rules(variant: type[Raft], theorem: str) -> None:
+    result = result_of(variant, theorem)
+    assert (result.outcome.verdict, result.outcome.detail) == ("proved", "")
+    assert result.extensions
+
+
+@pytest.mark.thorough
+def test_the_whole_proof_with_flexible_quorums() -> None:
+    """The example in docs/guides/change-raft.md runs the whole proof with a custom field and a custom option."""
+    proof = prove_code(safe.FlexibleQuorums)
+    assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
+    assert proof.verdict == "proved"
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("election", "commit", "fixed_members", "verdict"),
+    [
+        ("n - n // 4", "n // 4 + 1", True, "proved"),
+        ("n // 2 + 1 if n < 10 else n", "n // 2 + 1 if n < 10 else 1", True, "proved"),
+        ("n // 2 + 2", "n // 2 + 2", False, "proved"),
+        ("n", "min(n, 2)", False, "proved"),
+        ("ceil((N+1)/2)", "int(n/2) + 1", False, "proved"),
+        ("n", "1", False, "deviates"),
+    ],
+)
+def test_the_core_with_formulas(election: str, commit: str, fixed_members: bool, verdict: str) -> None:
+    outcome = result_of(with_quorum_rules(Raft, election, commit, fixed_members), "RequestVoteResponse").outcome
+    assert outcome.verdict == verdict, outcome.detail
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("variant", "theorem"), [(safe.FollowersCommit, "AppendEntries"), (safe.NoEntryAtElection, "RequestVoteResponse")]
+)
+def test_rules_that_are_safe_for_another_reason_deviate(variant: type[Raft], theorem: str) -> None:
+    outcome = result_of(variant, theorem).outcome
+    assert outcome.verdict == "deviates", outcome.detail
+
+
+@pytest.mark.parametrize(
+    "variant",
+    thorough_except(WRONG, "InheritedOption", "UntypedOption", "OptionInKeywords", "FieldLeavesItsType", key=name_of),
+)
+def test_a_wrong_extension_is_not_proved(variant: type[Raft]) -> None:
+    theorem, verdict, words = WRONG[variant]
+    result = result_of(variant, theorem)
+    assert result.outcome.verdict == verdict, result.outcome.detail
+    assert words in f"{result.outcome.detail} {result.refutation and result.refutation.replay.options}"
+
+
+@pytest.mark.thorough
+def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
+    result = result_of(safe.ReliesOnItsField, "CheckQuorum")
+    assert result.refutation
+    assert (result.outcome.verdict, result.refutation.rests_on) == ("inconclusive", ("PatientState.has_waited",))
+
+
+@pytest.mark.parametrize(
+    ("variant", "theorem", "verdict", "words"),
+    [
+        (safe.FlexibleQuorums, "Progress despite failures", "inconclusive", "flexible quorums"),
+        thorough(safe.HasAnUnusedField, "Step lemmas for ElectionTimeout", "proved", ""),
+        thorough(safe.VotesByPriority, "Step lemmas for ElectionTimeout", "proved", ""),
+        thorough(safe.WaitsItsTurn, "Step lemmas for ElectionTimeout", "inconclusive", "PatientState.has_waited"),
+    ],
+)
+def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -> None:
+    outcome = prove_law(variant, CodeOptions(), theorem).outcome
+    assert (outcome.verdict, words in outcome.detail) == (verdict, True), outcome.detail
+
+
+def test_the_sizes_for_fixed_voters_need_fixed_voters(monkeypatch: pytest.MonkeyPatch) -> None:
+    def overlaps() -> list[bool]:
+        spec_state.QUORUMS.set(spec_state.Quorums(spec_state.VOTER_COUNT / 2 + 1, fixed_voters=True))
+        return list(map(is_proved, argument.quorum_parts()))
+
+    monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
+    monkeypatch.setattr(argument, "voters_are_fixed", list)
+    assert copy_context().run(overlaps) == [True, False, False]

@@ -1,0 +1,67 @@
+"""The statements about reachable states are proved, and their proofs can fail.
+
+After a change of the specification, `pytest --rewrite` on this file renews the certificate.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from raftproof.common.report.json_text import json_text
+from raftproof.proving.interpreter.path import path
+from raftproof.proving.liveness import derivations, specification, statements
+from raftproof.proving.safety.obligations import EncodedObligation
+from raftproof.proving.safety.portfolio import STRATEGIES, Proof, certificate_document, few_hypotheses, load_certificate
+from raftspec.logic import TRUE
+
+PATTERNS = [strategy for strategy in STRATEGIES.values() if strategy.patterns]
+
+
+def all_queries() -> Iterator[tuple[str, EncodedObligation]]:
+    return (query for statement in (None, *derivations.STEPS_TO) for query in derivations.queries(statement))
+
+
+def small_proof(posed: EncodedObligation, earlier: Proof | None) -> Proof:
+    """Search among few hypotheses first: with all of them, Z3 may not find even an easy proof."""
+    own = [name for name in posed.hypotheses if name == "guard" or name.startswith("known: ")]
+    for among in (*([earlier.support] if earlier else []), own, posed.hypotheses):
+        for strategy in PATTERNS:
+            if (support := few_hypotheses(posed, set(among) & set(posed.hypotheses), strategy)) is not None:
+                return Proof(strategy.name, support)
+    raise AssertionError("no proof found")
+
+
+@pytest.mark.thorough
+def test_the_certificate_has_each_query(request: pytest.FixtureRequest) -> None:
+    stored = load_certificate(derivations.CERTIFICATE)
+    if request.config.getoption("--rewrite"):
+        stored = {key: small_proof(posed, stored.get(key)) for key, posed in all_queries()}
+        derivations.CERTIFICATE.write_text(json_text(certificate_document(stored)), encoding="utf-8")
+    assert sorted(stored) == sorted(key for key, _ in all_queries())
+
+
+def first_failure(statement: object) -> str | None:
+    for part in derivations.proof_parts(statement):  # type: ignore[arg-type]
+        for _ in path.explore(part):
+            if path.goals:
+                return path.goals[0].name
+    return None
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("action", specification.MORE_GUARDS)
+def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    restricted = specification.RESTRICTED
+    original = restricted.action(action)
+    guard = {**original.guard, **dict.fromkeys(specification.MORE_GUARDS[action], TRUE)}
+    monkeypatch.setattr(derivations, "RESTRICTED", restricted.with_action(replace(original, guard=guard)))
+    assert f"/{action}/" in (first_failure(None) or "")
+
+
+@pytest.mark.thorough
+def test_the_candidate_needs_that_strangers_are_not_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
+    restricted = specification.RESTRICTED
+    others = tuple(each for each in restricted.invariants if each.name != "Strangers Are Not Ahead")
+    monkeypatch.setattr(derivations, "RESTRICTED", replace(restricted, invariants=others))
+    assert first_failure(statements.candidate_exists)

@@ -1,0 +1,133 @@
+"""The core is proved live, and no rules are that can get stuck."""
+
+import pytest
+
+from raftimpl.core import flow, raft
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Entries
+from raftimpl.node.driver import message_checks
+from raftimpl.timers import Expiry, Timers, TimerState
+from raftproof.checking.raft.mutants import MUTANTS
+from raftproof.proving import CodeOptions, prove_liveness
+from raftproof.proving.code.theorems import CodeOutcome
+from raftproof.proving.code.theorems import prove_theorem as prove_safety_theorem
+from raftproof.proving.liveness import steps
+from raftproof.proving.liveness.laws import SAFEGUARDS
+from raftproof.proving.liveness.theorems import prove_theorem
+from raftspec import properties
+from tests.checker.proving.liveness import stuck_rules
+from tests.checker.proving.liveness.stuck_rules import STUCK
+from tests.support.detectors import DETECTORS
+from tests.support.marks import thorough_except
+
+INPUT_OF = {name: detectors.liveness for name, detectors in DETECTORS.items() if detectors.liveness}
+
+LIVE = {
+    "vote-only-once": "RequestVote",
+    "obey-old-timeout-now": "TimeoutNow",
+    "transfer-to-anyone": "TransferLeadership",
+    "back-up-one-by-one": "AppendEntriesResponse",
+    "snapshot-at-every-heartbeat": "HeartbeatTimeout",
+}
+"""Mutants that are harmless, or only send too much, with the only input that reaches the changed rule."""
+
+
+def laws_of(input: str, rules: type[Raft] = Raft) -> CodeOutcome:
+    return prove_theorem(rules, CodeOptions(), f"Step lemmas for {input}")
+
+
+@pytest.mark.parametrize("input", ["Restart", "CheckQuorum"])
+def test_the_core_satisfies_some_laws(input: str) -> None:
+    outcome = laws_of(input).outcome
+    assert (outcome.verdict, outcome.detail) == ("proved", "")
+
+
+def assert_live(options: CodeOptions) -> None:
+    proof = prove_liveness(options=options)
+    assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
+    assert proof.verdict == "proved"
+
+
+@pytest.mark.thorough
+def test_the_core_is_live() -> None:
+    assert_live(CodeOptions())
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_the_proof_succeeds_with_other_seeds(seed: int) -> None:
+    assert_live(CodeOptions(seed))
+
+
+@pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays", "asks-one-first"))
+def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
+    outcome = laws_of(INPUT_OF[name], MUTANTS[name].variant).outcome
+    assert outcome.verdict == "refuted", outcome.detail
+
+
+def test_all_such_mutants_are_tried_and_all_harmless_ones() -> None:
+    of_liveness = (properties.LIVENESS.name, properties.AVAILABILITY.name)
+    assert {name for name, each in MUTANTS.items() if each.violates in of_liveness} <= INPUT_OF.keys()
+    assert {name for name, each in MUTANTS.items() if each.violates is None} <= LIVE.keys()
+
+
+def sends_no_entry(entries: Entries, max_bytes: int) -> int:
+    return 0
+
+
+@pytest.mark.thorough
+def test_the_size_of_a_batch_is_not_trusted(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (flow, raft, steps):
+        monkeypatch.setattr(module, "count_within", sends_no_entry)
+    assert laws_of("HeartbeatTimeout").outcome.verdict == "refuted"
+
+
+@pytest.mark.parametrize("name", thorough_except(LIVE))
+def test_a_harmless_mutant_is_proved(name: str) -> None:
+    outcome = laws_of(LIVE[name], MUTANTS[name].variant).outcome
+    assert outcome.verdict == "proved", outcome.detail
+
+
+@pytest.mark.parametrize(
+    "rules",
+    thorough_except(STUCK, "RestartsWithALeader", "SaysNoConflict", key=lambda each: each.__name__),
+    ids=lambda each: each.__name__,
+)
+def test_rules_that_can_get_stuck_are_refuted(rules: type[Raft]) -> None:
+    input, law = STUCK[rules]
+    result = laws_of(input, rules)
+    assert (result.outcome.verdict, result.outcome.detail) == ("refuted", law.text)
+    assert result.refutation
+    assert result.refutation.place.file == stuck_rules.__file__
+
+
+def test_each_safeguard_refutes_some_rules() -> None:
+    assert set(SAFEGUARDS) <= {law for _, law in STUCK.values()}
+
+
+def test_the_driver_admits_the_messages_of_proved_rules() -> None:
+    outcome = prove_theorem(Raft, CodeOptions(), "Message filter").outcome
+    assert (outcome.verdict, outcome.detail) == ("proved", "")
+
+
+@pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
+def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(message_checks, limit, value)
+    outcome = prove_theorem(Raft, CodeOptions(), "Message filter").outcome
+    assert (outcome.verdict, outcome.detail.startswith("no proof")) == ("inconclusive", True)
+
+
+class EndlessTimers(Timers):
+    def check_election(self, timers: TimerState, draw: float) -> Expiry:
+        return Expiry(timers)
+
+
+class NeverTimesOut(Raft):
+    timers = EndlessTimers
+
+
+def test_rules_with_their_own_timers_are_not_proved_live() -> None:
+    assert laws_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
+    assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"
+    outcome = prove_theorem(NeverTimesOut, CodeOptions(), "Stable leader").outcome
+    assert (outcome.verdict, "own timers" in outcome.detail) == ("inconclusive", True)

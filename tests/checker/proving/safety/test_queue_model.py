@@ -1,0 +1,91 @@
+"""The queue model is safe for every size, and needs each of the guards by which pending writes are judged.
+
+After a change of the specification, `pytest --rewrite` on this file renews the certificate.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from raftproof.common.report.json_text import json_text
+from raftproof.proving.safety.obligations import Obligation, obligations
+from raftproof.proving.safety.portfolio import (
+    MEDIUM_RLIMIT,
+    SHORT_RLIMIT,
+    Portfolio,
+    Proof,
+    certificate_document,
+    load_certificate,
+)
+from raftspec.logic import Specification
+from raftspec.logic.well_formed import faults
+from raftspec.proof import RAFT
+from tests.checker.proving.safety.controls.changing import without_guard
+from tests.checker.proving.safety.controls.queue import QUEUE
+
+pytestmark = pytest.mark.thorough
+
+CERTIFICATE = Path(__file__).with_name("controls") / "queue_certificate.json"
+"""Only the proofs that differ from those of the specification."""
+
+OFTEN_NEEDED = ("Written Entries Come From Leaders", "Leader's Log Ends There", "Leaders Were Elected", "Queue Numbers")
+
+
+def guesses(obligation: Obligation, known: Proof | None) -> Iterator[Proof]:
+    """Yield small sets of hypotheses. With all of them, the search is slow and depends on luck."""
+    derived = {each.name for each in RAFT.derived}
+    lemmas = [f"known: {each.name}" for each in obligation.known if each.name not in derived]
+    own = (obligation.proposition.name, "guard", *lemmas)
+    for more in (*([known.support] if known else []), (), OFTEN_NEEDED):
+        yield Proof("patterns, preprocessed", (*own, *more))
+
+
+def test_the_queue_model_is_proved(request: pytest.FixtureRequest) -> None:
+    assert not faults(QUEUE)
+    portfolio = Portfolio(QUEUE)
+    of_specification = load_certificate()
+    stored = {**of_specification, **load_certificate(CERTIFICATE)}
+    proofs = {}
+    for obligation in obligations(QUEUE):
+        known = stored.get(obligation.key)
+        candidates = (*filter(None, [known]), *guesses(obligation, known))
+        proof = next((each for each in candidates if portfolio.replay(obligation, each)), None)
+        proof = proof or portfolio.search(obligation, SHORT_RLIMIT, MEDIUM_RLIMIT)
+        assert proof, obligation.key
+        proofs[obligation.key] = proof
+    if request.config.getoption("--rewrite"):
+        own = {key: proof for key, proof in proofs.items() if proof != of_specification.get(key)}
+        CERTIFICATE.write_text(json_text(certificate_document(own)), encoding="utf-8")
+
+
+def counting_its_memory() -> Specification:
+    own = QUEUE.action("AdvanceCommitIndex")
+    return QUEUE.with_action(replace(own, guard=RAFT.action(own.name).guard))
+
+
+@pytest.mark.parametrize(
+    ("broken", "key"),
+    [
+        (counting_its_memory(), "preserved/AdvanceCommitIndex/Committers Acknowledged"),
+        (
+            QUEUE.with_action(without_guard(QUEUE.action("Acknowledge"), "it is durable")),
+            "preserved/Acknowledge/Servers Keep Acknowledged Entries",
+        ),
+        (
+            QUEUE.with_action(without_guard(QUEUE.action("Written"), "the log still has its last entry")),
+            "lemma/Written/the same entry",
+        ),
+        (
+            QUEUE.with_action(without_guard(QUEUE.action("Written"), "it was started in the server's term")),
+            "lemma/Written/later writes have them",
+        ),
+    ],
+    ids=["count-pending-entries", "acknowledge-before-the-write", "trust-old-completions", "trust-returned-entries"],
+)
+def test_the_proof_fails_without_a_guard(broken: Specification, key: str) -> None:
+    portfolio = Portfolio(broken)
+    [obligation] = [each for each in obligations(broken) if each.key == key]
+    assert portfolio.replay(obligation, {**load_certificate(), **load_certificate(CERTIFICATE)}[key]) is None
+    assert portfolio.search(obligation, SHORT_RLIMIT) is None

@@ -1,0 +1,57 @@
+"""With damaged states among replacements, snapshots and restarts, the nodes' comparison keeps its promises."""
+
+import os
+from collections import Counter
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from raftimpl.node.driver.comparison import ReplicaComparison
+from raftimpl.server.process import Build
+from raftproof.serving.torture.library.cluster import LEDGER_TIMING
+from raftproof.serving.torture.library.disputes import DECIDED_RUNS, DISPUTED_RUNS, OUTVOTED_NODES, DisputeDrill
+from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits
+from raftproof.serving.torture.simulated.nodes import NodeSetup
+from raftproof.serving.torture.simulated.server import logging_to
+from raftproof.serving.torture.simulated.virtual_time import run
+from tests.support.marks import thorough
+from tests.support.seeds import discover
+
+
+def drill_of(seed: int, sizes: tuple[int, ...] = (2, 3, 3, 3, 4, 5)) -> DisputeDrill:
+    random = Random(seed)
+    servers = random.choice(sizes)
+    setup = NodeSetup(Build(), draw_limits(random), draw_file_sizes(random), LEDGER_TIMING)
+
+    async def main() -> DisputeDrill:
+        with logging_to(Path(os.devnull)):
+            drill = DisputeDrill(str(seed), servers, setup, is_on_disk=random.random() < 0.5)
+            await drill.run()
+        return drill
+
+    return run(main())
+
+
+@pytest.mark.thorough
+def test_no_healthy_node_is_outvoted_and_every_party_reports_its_dispute() -> None:
+    counts: Counter[str] = Counter()
+    for seed in range(100):
+        drill = drill_of(seed)
+        assert not drill.violations, seed
+        counts += drill.counts
+    print(dict(counts))
+    assert min(counts[DISPUTED_RUNS], counts[DECIDED_RUNS], counts[OUTVOTED_NODES]) >= 10
+
+
+@pytest.mark.parametrize(
+    ("target", "broken", "problem"),
+    [
+        ("raftimpl.node.backups.require_trusted_state", lambda *_: None, "writes a backup"),
+        thorough(f"{ReplicaComparison.__module__}.ReplicaComparison._is_open", lambda *_: False, "reports no dispute"),
+        thorough(f"{ReplicaComparison.__module__}.ReplicaComparison._is_open", lambda *_: True, "the removal of"),
+    ],
+)
+def test_a_broken_promise_is_found(monkeypatch: pytest.MonkeyPatch, target: str, broken: object, problem: str) -> None:
+    monkeypatch.setattr(target, broken)
+    discover(lambda seed: drill_of(seed, sizes=(2,)), lambda drill: problem in str(drill.violations), of=10)
