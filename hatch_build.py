@@ -1,4 +1,4 @@
-"""A build hook that decides how our distributions refer to each other, and bundles the kits and the documentation.
+"""A build hook that decides how our distributions refer to each other, and bundles the documentation.
 
 raftproof needs raftimpl, and both need raftspec. In a clone, pyproject.toml names these *siblings* by path, so that an
 installer never fetches them from a registry, where the names may belong to a stranger. A path is wrong in three cases:
@@ -9,7 +9,6 @@ installer never fetches them from a registry, where the names may belong to a st
 """
 
 import re
-import runpy
 import subprocess
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -37,7 +36,7 @@ class SiblingsHook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         self.scratch = TemporaryDirectory()
         if self.metadata.name == "raftproof" and version != "editable":
-            self.bundle_sources(build_data["force_include"])
+            self.bundle_documents(build_data["force_include"])
         # Hatchling has an interface for adding requirements but not for replacing them, so we edit its list in place.
         requirements = self.metadata.core.dependencies
         if self.target_name == "sdist":
@@ -54,13 +53,11 @@ class SiblingsHook(BuildHookInterface):
             reference = rf"\g<name> @ {url}#subdirectory=\g<directory>"
             requirements[:] = [SIBLING.sub(reference, requirement) for requirement in requirements]
 
-    def bundle_sources(self, included: dict[str, str]) -> None:
-        """Put the kits, templates and documents inside the package, where a wheel built from the sdist finds them."""
-        sources = runpy.run_path(str(CLONE / "checker/raftproof/bundle/sources.py"))
-        target = sources["INSTALLED_ROOT"].relative_to(CLONE if self.target_name == "sdist" else CLONE / "checker")
-        for directory in sources["BUNDLED_DIRECTORIES"]:
-            for path in sources["find_sources"](CLONE / directory):
-                included[str(path)] = str(target / path.relative_to(CLONE))
+    def bundle_documents(self, included: dict[str, str]) -> None:
+        """Put the pages of `raftproof docs` inside the package, where a wheel built from the sdist finds them."""
+        target = Path("checker" if self.target_name == "sdist" else "", "raftproof/cli/pages")
+        for page in CLONE.glob("docs/**/*.md"):
+            included[str(page)] = str(target / page.relative_to(CLONE / "docs"))
 
     def replace_pyproject(self, pin: str, included: dict[str, str]) -> None:
         """Give the sdist a pyproject.toml that needs neither the clone nor this hook."""

@@ -42,7 +42,7 @@ def run_python(checkout: Path, *arguments: str) -> str:
 def measure(checkout: Path, library: str, effort: float, adapter_options: list[str]) -> float:
     """Print and return the steps per CPU second."""
     options = ["--", *adapter_options] if adapter_options else []
-    adapter = shlex.split(run_python(checkout, "-m", "adapters", library, "--build", *options))
+    adapter = shlex.split(run_python(checkout, "-m", "examples.libraries", library, "--build", *options))
     steps, seconds = map(float, run_python(checkout, "-c", COUNTING, str(effort), *adapter).split())
     print(f"{checkout}: {steps:,.0f} steps in {seconds:.0f} CPU seconds, {steps / seconds:,.0f} per second", flush=True)
     return steps / seconds
@@ -50,7 +50,7 @@ def measure(checkout: Path, library: str, effort: float, adapter_options: list[s
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("library", help="a directory in adapters/")
+    parser.add_argument("library", help="a directory in examples/libraries/")
     parser.add_argument("adapter_options", nargs="*", help="replace the options in its adapter.toml")
     parser.add_argument("--effort", type=float, default=1.0)
     parser.add_argument("--against", type=Path, metavar="CHECKOUT")

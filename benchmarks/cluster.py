@@ -27,7 +27,7 @@ from typing import NamedTuple
 
 from tests.system.differential.systems import SYSTEMS, Member, cluster, post
 
-from adapters.toolchains import go_program
+from examples.libraries.toolchains import go_program
 
 SOAK_ROUND_S = 5
 """Time in which --soak makes as many puts as there are keys."""

@@ -25,7 +25,7 @@ from typing import NamedTuple
 from tests.checker.judging.history.etcd_clients import LONG, etcd_history
 from tests.checker.judging.history.long_histories import Shape
 
-from adapters.toolchains import go_program
+from examples.libraries.toolchains import go_program
 from raftproof.judging.history import ClientEvent
 from raftproof.judging.history.formats.json_lines import JsonEvent, event_line
 from raftproof.judging.history.values import ResultAtRevision, from_hashable

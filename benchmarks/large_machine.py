@@ -16,7 +16,6 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from examples.replicated_sqlite import Database
-
 from raftimpl.node import BlockingNode, Limits
 from raftproof.serving.torture.processes.ports import free_ports
 

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from adapters.toolchains import python_command
+from examples.libraries.toolchains import python_command
 from raftproof.serving.torture.processes.ports import free_ports
 
 COUNTERS = Path(__file__).with_name("counters")

@@ -19,8 +19,8 @@ from hypothesis import Phase, given, seed, settings
 from hypothesis.strategies import SearchStrategy
 from tests.checker.testing.planted import HANDLER_BUGS, handler
 
-from raftproof.bundle.projects import write_project
 from raftproof.checking.raft import MUTANTS
+from raftproof.kit.projects import write_project
 from raftproof.testing import Delivery, assert_allowed, assert_follows_raft, deliveries, schedules
 
 PLAIN_MUTANTS = (

@@ -8,10 +8,10 @@ import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from examples.job_queue import JobQueue
 from fastapi import FastAPI, Request, Response
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
+from examples.job_queue import JobQueue
 from raftimpl.node import Node, RequestFailedError
 from raftimpl.node.metrics import NodeCollector
 

@@ -7,9 +7,9 @@ import atexit
 import json
 import os
 
-from examples.job_queue import JobQueue
 from flask import Flask
 
+from examples.job_queue import JobQueue
 from raftimpl.node import BlockingNode, RequestFailedError
 
 name = os.environ["NODE"]

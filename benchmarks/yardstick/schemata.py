@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from adapters import toolchains
+from examples.libraries import toolchains
 from raftproof.common.errors import UsageError
 
 GO_TOOLS = Path(__file__).with_name("go")
@@ -75,7 +75,7 @@ def build_schemata(
     """Build the adapter in the folder `adapter` against a mutated copy of the module in the folder `library`.
 
     Both folders may be the same. A file is mutated if the adapter uses it, and if its path within the library matches
-    one of `patterns`. Raises UsageError, and the errors of `adapters.toolchains`.
+    one of `patterns`. Raises UsageError, and the errors of `examples.libraries.toolchains`.
     """
     library, adapter, scratch = library.resolve(), adapter.resolve(), scratch.resolve()
     for folder in (library, adapter):

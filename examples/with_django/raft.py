@@ -3,8 +3,8 @@
 import atexit
 
 from django.conf import settings
-from examples.replicated_sqlite import Database
 
+from examples.replicated_sqlite import Database
 from raftimpl.node import BlockingNode
 
 node: BlockingNode[Database]

@@ -3,9 +3,9 @@
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.urls import path
 from django.views.decorators.http import require_POST
+
 from examples.replicated_sqlite import Database, Statement
 from examples.with_django import raft
-
 from raftimpl.node import Reason, RequestFailedError
 
 # The schema changes through commands too. Creating it at startup would make each server wait for a majority.

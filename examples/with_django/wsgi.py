@@ -3,6 +3,7 @@
 import os
 
 from django.core.wsgi import get_wsgi_application
+
 from examples.with_django import raft
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "examples.with_django.settings")

@@ -5,7 +5,6 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-
 from raftproof.launcher import ServerProcess, local_url
 
 

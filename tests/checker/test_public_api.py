@@ -40,7 +40,7 @@ def test_a_rejected_adapter_fails_the_test(judge: Judge) -> None:
 @pytest.mark.thorough
 def test_the_fixture_accepts_correct_go_programs(judge: Judge) -> None:
     supported_go()
-    assert judge.threads(ROOT / "adapters/templates/go_threads", runs=3, workers=1).checked == 3
+    assert judge.threads(ROOT / "checker/raftproof/kit/templates/go_threads", runs=3, workers=1).checked == 3
     assert "snapshots: excluded by the options" in judge.lab(LAB, part="C", runs=3, workers=1).left_out
     assert judge.course(LAB, runs=1, workers=1).checked
 
@@ -110,7 +110,7 @@ SCRIPTS: dict[str, Any] = {"only": ["scripts"], "servers": 3}
 @pytest.fixture
 def template(monkeypatch: pytest.MonkeyPatch) -> Any:
     """The server class of the Python template. No other process can import it."""
-    folder = ROOT / "adapters/templates/python"
+    folder = ROOT / "checker/raftproof/kit/templates/python"
     monkeypatch.syspath_prepend(folder)
     monkeypatch.delitem(sys.modules, "raft", raising=False)  # each template has a module of that name
     server_class = runpy.run_path(str(folder / "adapter.py"))["Adapter"]

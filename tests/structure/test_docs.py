@@ -123,8 +123,8 @@ DOCUMENTS = sorted(
     [
         *ROOT.glob("*.md"),
         *ROOT.glob("docs/**/*.md"),
-        *ROOT.glob("adapters/README.md"),
-        *ROOT.glob("adapters/*/README.md"),
+        *ROOT.glob("examples/libraries/README.md"),
+        *ROOT.glob("examples/libraries/*/README.md"),
     ]
 )
 

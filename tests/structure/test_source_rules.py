@@ -17,6 +17,7 @@ from raftimpl.core import raft as core
 from raftimpl.core.flow import FlowControl
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState
+from raftproof.kit.projects import TEMPLATES
 from tests.conftest import ROOT
 
 PACKAGES = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT / "checker"}
@@ -57,6 +58,8 @@ def is_within(module: str, prefix: str) -> bool:
 
 def paths(package: str) -> Iterator[tuple[str, Path]]:
     for path in sorted((PACKAGES[package] / package).rglob("*.py")):
+        if path.is_relative_to(TEMPLATES):  # the projects of users, which are not modules of ours
+            continue
         yield ".".join(path.relative_to(PACKAGES[package]).with_suffix("").parts).removesuffix(".__init__"), path
 
 
@@ -187,7 +190,7 @@ def dotted_names(tree: ast.Module) -> Iterator[str]:
 def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
     """Use `raftproof.common.imports`, which keeps the files of the current folder from being executed."""
     files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.imports"]
-    for path in [*files, *(ROOT / "adapters").glob("*.py")]:
+    for path in [*files, *(ROOT / "examples/libraries").glob("*.py")]:
         assert not list(filter(WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER.fullmatch, dotted_names(parsed(path)))), path
 
 
@@ -270,6 +273,6 @@ def test_all_distributions_have_one_version() -> None:
 
 
 def test_the_kit_does_not_need_the_implementation() -> None:
-    """adapters/reproduce.sh runs a Python adapter with nothing but checker/, spec/ and msgspec."""
+    """examples/libraries/reproduce.sh runs a Python adapter with nothing but checker/, spec/ and msgspec."""
     code = "import sys, raftproof.kit; print(*sorted({'raftimpl'} & sys.modules.keys()))"
     assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == []

@@ -5,9 +5,9 @@ import re
 from collections import defaultdict
 
 from tests.conftest import ROOT
-from tests.structure.test_source_rules import parsed
+from tests.structure.test_source_rules import PACKAGES, parsed, paths
 
-SOURCES = [path for top in ("spec", "impl", "checker") for path in sorted((ROOT / top).rglob("*.py"))]
+SOURCES = [path for package in PACKAGES for _, path in paths(package)]
 
 MESSAGE = {"raftimpl/core/types.py", "raftproof/oracle/steps.py"}
 STEP = {"raftimpl/core/types.py", "raftproof/model/process.py"}

@@ -1,4 +1,4 @@
-"""Programs in other languages that tests need. `adapters.toolchains` builds them.
+"""Programs in other languages that tests need. `examples.libraries.toolchains` builds them.
 
 A test fails if a program does not compile. `missing` decides what happens without a toolchain or a download.
 """
@@ -10,7 +10,7 @@ from typing import NoReturn
 
 import pytest
 
-from adapters import catalogue, toolchains
+from examples.libraries import catalogue, toolchains
 from raftproof.judging.threads.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
 from tests.conftest import ROOT
 
@@ -38,7 +38,7 @@ def supported_go() -> Toolchain:
 
 
 def adapter(name: str, *options: str) -> list[str]:
-    """Return the command of the adapter in a directory of adapters/, with exactly these options."""
+    """Return the command of the adapter in a directory of examples/libraries/, with exactly these options."""
     with building():
         return [*catalogue.build(name), *options]
 

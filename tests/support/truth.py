@@ -22,7 +22,7 @@ from raftproof.common.verdict import HasVerdict
 
 ROOT = Path(__file__).parent.parent.parent
 
-PRODUCT_FOLDERS = tuple(ROOT / name for name in ("spec", "impl", "checker", "adapters", "benchmarks"))
+PRODUCT_FOLDERS = tuple(ROOT / name for name in ("spec", "impl", "checker", "examples/libraries", "benchmarks"))
 
 ADVICE = "takes the truth of a result: write `is not None`, or read its verdict"
 

@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 import raftproof
-from raftproof.bundle.projects import LANGUAGES
+from raftproof.kit.projects import LANGUAGES
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(sys.executable).with_name("raftproof")

@@ -68,7 +68,12 @@ SUBJECTS = (
     Part("commands", "the commands, their reports, and Ray", ("checker",)),
     Part("testing", "the oracle for pytest and Hypothesis: planted bugs, and 1,000 examples", ("checker/testing",)),
     Part("histories", "the judge of histories, and damaged inputs", ("checker/judging/history", "fuzz")),
-    Part("oracle", "the judges of other Rafts", ("checker/judging/adapter", "checker/oracle", "adapters"), shards=3),
+    Part(
+        "oracle",
+        "the judges of other Rafts",
+        ("checker/judging/adapter", "checker/judging/trace", "checker/oracle", "checker/kit", "examples", "benchmarks"),
+        shards=3,
+    ),
     Part(
         "threads",
         "Go with goroutines: the runtime, and the lab",

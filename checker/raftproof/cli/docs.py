@@ -1,14 +1,19 @@
 """`raftproof docs`: print the documentation of the installed version."""
 
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from raftproof.bundle.sources import ROOT
 from raftproof.cli.exits import SUCCESS
 from raftproof.common.errors import known_name
 from raftproof.common.report.markdown_text import reflow_markdown
 from raftproof.common.report.wrapping import wrapped
+
+BUNDLED_PAGES = Path(__file__).resolve().with_name("pages")
+"""Where hatch_build.py puts the documentation in a wheel."""
+
+PAGES = BUNDLED_PAGES if BUNDLED_PAGES.is_dir() else BUNDLED_PAGES.parents[3] / "docs"
 
 PAGE = typer.Argument(metavar="[PAGE]", help="The page to print, such as guides/adapter. [default: list all pages]")
 
@@ -21,8 +26,8 @@ def docs(page: Annotated[str | None, PAGE] = None) -> int:
       raftproof docs guides/adapter | less
     """
     pages = {
-        path.relative_to(ROOT / "docs").with_suffix("").as_posix(): path.read_text(encoding="utf-8")
-        for path in sorted(ROOT.glob("docs/**/*.md"))
+        path.relative_to(PAGES).with_suffix("").as_posix(): path.read_text(encoding="utf-8")
+        for path in sorted(PAGES.rglob("*.md"))
     }
     if page is None:
         width = max(map(len, pages))

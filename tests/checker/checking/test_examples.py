@@ -10,9 +10,9 @@ from io import StringIO
 from typing import Any
 
 import pytest
-from examples import paxos, paxos_ballots, paxos_plain
 
 import raftproof
+from examples import paxos, paxos_ballots, paxos_plain
 from raftproof.cli.main import main
 from tests.conftest import ROOT
 from tests.support.marks import thorough

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from examples import lost_disks
 
+from examples import lost_disks
 from raftproof import always_step, check, sometimes
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.report.raft_narrator import narrator_for

@@ -5,7 +5,6 @@ from itertools import pairwise
 from xml.etree import ElementTree
 
 from examples import lease_lock
-
 from raftproof import Network, System, always, check
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.explorer.raft_explorer import RaftExplorer

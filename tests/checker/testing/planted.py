@@ -146,6 +146,6 @@ def handler(edit: tuple[str, str] | None = None):
 @cache
 def template_server(template: str, edit: tuple[str, str] | None = None) -> type:
     """Return the server class of a template, whose raft.py may be edited."""
-    folder = ROOT / "adapters/templates" / template
+    folder = ROOT / "checker/raftproof/kit/templates" / template
     with patch.dict(sys.modules, raft=load(folder / "raft.py", edit)):
         return load(folder / "adapter.py").Adapter

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
-from raftproof.bundle.projects import write_project
+from raftproof.kit.projects import write_project
 from raftproof.testing import assert_follows_raft, deliveries, schedules, script
 from raftproof.testing.integration import GAPS
 from tests.checker.testing.planted import CLUSTER_BUGS, template_server

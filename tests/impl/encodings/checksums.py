@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 import msgspec
-from examples.replicated_sqlite import Database
 
+from examples.replicated_sqlite import Database
 from raftimpl.codec import ENCODER
 from raftimpl.node.checksums import StateHash
 from raftimpl.node.records import Batch, BatchWithIds, ComparisonPoint

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import NamedTuple, get_args
 
 import pytest
-from examples.replicated_sqlite import Database
 
+from examples.replicated_sqlite import Database
 from raftimpl.node import backups
 from raftimpl.node.checksums import CHECKSUM_FORMAT, KNOWN_EQUALITIES
 from raftimpl.node.replica import from_snapshot

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+
 from examples.job_queue import JobQueue
 from examples.replicated_sqlite import Database
-
 from raftimpl.node import (
     BlockingNode,
     ConfigurationError,

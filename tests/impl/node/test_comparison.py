@@ -12,10 +12,10 @@ from unittest.mock import patch
 
 import numpy
 import pytest
-from examples.replicated_sqlite import Database
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from examples.replicated_sqlite import Database
 from raftimpl.node import DiskError, Limits, Node, Reason, RequestRefusedError
 from raftimpl.node.driver import comparison
 from raftimpl.node.metrics import NodeCollector

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from examples.replicated_sqlite import Database, Rows
 
+from examples.replicated_sqlite import Database, Rows
 from raftimpl.node import (
     AlreadyAppliedError,
     ConfigurationError,

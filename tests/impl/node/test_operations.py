@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from examples.replicated_sqlite import Database
 from prometheus_client import CollectorRegistry
 
+from examples.replicated_sqlite import Database
 from raftimpl.node import ConfigurationError, DiskError, Node, OutcomeUnknownError, restore_backup
 from raftimpl.node.metrics import NodeCollector
 from raftimpl.server.process import in_etcd_words

@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 import pytest
+
 from examples import replicated_sqlite
 from examples.replicated_sqlite import Budget, Command, Database, Rows, Statement, StatementError
-
 from raftimpl.node.machine import CommandEncoder
 from tests.conftest import cases
 from tests.impl.node.test_api import Cluster, with_cluster

@@ -123,7 +123,7 @@ RUNS = {
         Run("explored-violated", 1, f"check --adapter {FAULTY} {TINY} {SAVE}"),
     ),
     "ACCEPT, for threads": (
-        Run("threads", 0, f"judge threads adapters/templates/go_threads --runs 3 {ALONE}"),
+        Run("threads", 0, f"judge threads checker/raftproof/kit/templates/go_threads --runs 3 {ALONE}"),
         Run("lab-rejected", 1, f"judge lab {{out}}/lab --fail-fast {ALONE} {SAVE} {JUNIT}", write_faulty_lab),
         Run("lab-course", 0, f"judge lab tests/data/go/lab --course --runs 1 {ALONE}"),
     ),

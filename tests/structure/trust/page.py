@@ -38,7 +38,7 @@ def files_in(cell: str) -> set[Path]:
     """Return the files that a cell names. A directory excludes its subdirectories, so that no entry covers much."""
     files = set()
     for name in re.findall(r"`(.+?)`", cell):
-        parent = {"raftspec": "spec", "adapters": "."}.get(name.partition("/")[0], "checker/raftproof")
+        parent = "spec" if name.startswith("raftspec/") else "checker/raftproof"
         path = ROOT / parent / name
         assert path.exists(), f"{PAGE.name} names {name}, which does not exist"
         files |= {file for file in path.iterdir() if file.suffix in SOURCE_SUFFIXES} if path.is_dir() else {path}

@@ -1,4 +1,4 @@
-"""The test of a bug in a library also keeps its requests as a file, which `adapters/reproduce.sh` runs.
+"""The test of a bug in a library also keeps its requests as a file, which `examples/libraries/reproduce.sh` runs.
 
 A test fails if its file is not up to date; `pytest --rewrite` writes it anew.
 """
@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from adapters.catalogue import ADAPTERS, describe
+from examples.libraries.catalogue import ADAPTERS, describe
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterOptions
@@ -89,7 +89,7 @@ class Reproduction:
             f"{description.name} {description.version}: {name.replace('-', ' ')}.",
             *inspect.cleandoc(self._test.__doc__).splitlines(),
             "",
-            f"To run it: adapters/reproduce.sh {path.relative_to(ADAPTERS.parent)}",
+            f"To run it: examples/libraries/reproduce.sh {path.relative_to(ADAPTERS.parents[1])}",
             "Each line is a request to the adapter. A message is lost unless a request delivers it.",
             *([f"Build flags: {' '.join(go_flags)}"] if go_flags else []),
             *([f"Options: {' '.join(options)}"] if options else []),

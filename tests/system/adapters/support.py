@@ -4,7 +4,7 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from raftproof.checking.raft import Bounds
 from raftproof.judging.adapter import AdapterJudgement, AdapterResult, ScriptedCluster, judge_adapter, scripted
 from raftproof.judging.adapter.process import AdapterProcess

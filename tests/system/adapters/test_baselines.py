@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters.catalogue import ADAPTERS, describe
+from examples.libraries.catalogue import ADAPTERS, describe
 from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from tests.support.toolchains import adapter
 

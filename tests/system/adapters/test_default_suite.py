@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from adapters.catalogue import describe
+from examples.libraries.catalogue import describe
 from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter

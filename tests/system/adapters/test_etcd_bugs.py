@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from adapters.catalogue import describe
+from examples.libraries.catalogue import describe
 from raftproof.judging.adapter import judge_adapter
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.process import AdapterProcess

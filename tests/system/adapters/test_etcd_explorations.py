@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
-from adapters.toolchains import go_program
+from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.toolchains import go_program
 from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.suite import SUITE

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from adapters.catalogue import describe
+from examples.libraries.catalogue import describe
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster

@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from adapters.catalogue import describe, library_names
-from adapters.cli import main
+from examples.libraries.catalogue import describe, library_names
+from examples.libraries.cli import main
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.process import AdapterProcess

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
-from adapters.toolchains import BUILD
+from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.toolchains import BUILD
 from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
 from tests.support.toolchains import adapter

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
+from examples.libraries.catalogue import ADAPTERS
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.threads.api import replay_threads
 from raftproof.judging.threads.generator import INGREDIENTS, RANDOM_ROUNDS, schedule_for

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import ScriptedCluster
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

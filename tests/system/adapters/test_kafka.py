@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
+from examples.libraries.catalogue import ADAPTERS
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.findings import reproductions
 from raftproof.judging.adapter.protocol import StoppedError

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import AdapterJudgement
 from raftproof.judging.adapter.schedules.membership import lost_promotion
 from tests.support.toolchains import adapter

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import AdapterJudgement, scripted
 from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import scripted
 from raftproof.judging.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter

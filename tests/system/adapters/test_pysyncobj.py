@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
-from adapters.faulty import FAULTS, with_fault
-from adapters.toolchains import python_command
+from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.faulty import FAULTS, with_fault
+from examples.libraries.toolchains import python_command
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.judgement import Violation
 from raftproof.oracle.errors import InconclusiveError

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from adapters.faulty import FAULTS, with_fault
+from examples.libraries.faulty import FAULTS, with_fault
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterOptions

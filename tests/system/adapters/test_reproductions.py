@@ -1,4 +1,4 @@
-"""`adapters/reproduce.sh` runs a library with nothing but its toolchain."""
+"""`examples/libraries/reproduce.sh` runs a library with nothing but its toolchain."""
 
 import json
 import os
@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
-from adapters.toolchains import BUILD
+from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.toolchains import BUILD
 from raftproof.judging.adapter.process import AdapterProcess
 from tests.support.toolchains import adapter
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

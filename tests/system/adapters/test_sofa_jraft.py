@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from adapters.faulty import with_fault
+from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import AdapterJudgement, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from adapters.toolchains import UnavailableError, python_command
+from examples.libraries.toolchains import UnavailableError, python_command
 from raftproof.proving import Deployment, check_deployment
 from tests.checker.proving.quorum.brute_force import Tree, text_of
 

@@ -6,13 +6,13 @@ from typing import Annotated
 
 import typer
 
-from raftproof.bundle.projects import LANGUAGES, STYLES, write_project
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.common.errors import known_name
 from raftproof.common.files import write_file
 from raftproof.common.report.wrapping import wrapped
 from raftproof.judging.adapter.findings.baseline import HEADING
+from raftproof.kit.projects import LANGUAGES, STYLES, write_project
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
 LANGUAGE = o.OUTPUT.option("NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.")

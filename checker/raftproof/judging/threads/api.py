@@ -76,7 +76,7 @@ def judge_threads(
         UsageError: An argument is invalid.
 
     Examples:
-        >>> judge_threads("adapters/templates/go_threads", runs=20).verdict  # doctest: +SKIP
+        >>> judge_threads("checker/raftproof/kit/templates/go_threads", runs=20).verdict  # doctest: +SKIP
         'accept'
     """
     return judge_program(

@@ -9,10 +9,10 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from examples.two_phase_commit import two_phase_commit
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from examples.two_phase_commit import two_phase_commit
 from raftproof import (
     Deliver,
     LimitKind,

@@ -1,8 +1,8 @@
 """The explorers on small systems whose states were counted by hand or by other tools."""
 
 import pytest
-from examples import two_phase_commit as commit
 
+from examples import two_phase_commit as commit
 from raftproof import Network, check
 from raftproof.checking.engine import Mode
 from tests.support.marks import thorough

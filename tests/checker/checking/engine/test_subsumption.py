@@ -6,10 +6,10 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from examples import paxos_plain
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from examples import paxos_plain
 from raftproof import Deliver, ModelError, Property, Send, Step, System, always, always_step, check, sometimes
 from raftproof.checking.engine import Result, modes
 from raftproof.checking.engine.abstraction.steps import StepTable

@@ -4,10 +4,10 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from examples import chain_replication, lease_lock
 from hypothesis import given
 from hypothesis import strategies as st
 
+from examples import chain_replication, lease_lock
 from raftproof import Network, System, check, html_report
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.explorer import goals

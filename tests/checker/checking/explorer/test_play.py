@@ -4,8 +4,8 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from examples import lease_lock
 
+from examples import lease_lock
 from raftproof.checking.explorer import cluster_explorer, history
 from raftproof.checking.explorer.goals import find
 from raftproof.checking.explorer.raft_explorer import RaftExplorer

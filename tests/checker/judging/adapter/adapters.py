@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from adapters.faulty import FAULTS
+from examples.libraries.faulty import FAULTS
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft import MUTANTS
 from raftproof.common.randomness import Rng
@@ -45,7 +45,7 @@ class Changed(ReferenceAdapter):
 
 
 def lying(fault: str) -> Changed:
-    """Return the reference with a fault in what it says: see `adapters.faulty`."""
+    """Return the reference with a fault in what it says: see `examples.libraries.faulty`."""
     as_sent: dict[int, Any] = {}
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters.faulty import FAULTS
+from examples.libraries.faulty import FAULTS
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, judge_adapter, replay_schedule
 from raftproof.judging.adapter.reference import ReferenceAdapter

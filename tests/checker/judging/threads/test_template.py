@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from adapters.catalogue import ADAPTERS
 from raftproof.common.errors import UsageError
 from raftproof.judging.threads.api import judge_threads
+from raftproof.kit.projects import TEMPLATES
 from tests.support.seeds import discover, first_run_seed
 from tests.support.toolchains import supported_go
 
-TEMPLATE = ADAPTERS / "templates/go_threads"
+TEMPLATE = TEMPLATES / "go_threads"
 
 
 def template_with(directory: Path, old: str, new: str) -> Path:

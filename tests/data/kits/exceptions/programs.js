@@ -58,7 +58,7 @@ const PROGRAMS = {
 };
 
 function serveKit() {
-  const { EventLoopServer, serve } = require("../../../../adapters/kits/js");
+  const { EventLoopServer, serve } = require("../../../../checker/raftproof/kit/javascript");
 
   class Runner extends EventLoopServer {
     start() {}

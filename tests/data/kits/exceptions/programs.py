@@ -16,7 +16,7 @@ import sys
 from contextlib import suppress
 
 from raftproof.kit import Cluster, EventLoopServer, LibraryTiming, serve
-from raftproof.kit.event_loop import CallTimeoutError
+from raftproof.kit.python.event_loop import CallTimeoutError
 
 PAUSE_S = 0.011  # longer than a brief pause, so that it ends a step
 

@@ -4,4 +4,4 @@ go 1.22
 
 require raftproof/kit v0.0.0
 
-replace raftproof/kit => ../../../../adapters/kits/go
+replace raftproof/kit => ../../../../checker/raftproof/kit/go

@@ -1,1 +1,1 @@
-../../../../adapters/templates/java/pom.xml
+../../../../checker/raftproof/kit/templates/java/pom.xml

@@ -1,7 +1,7 @@
 // A translation of ../probe_python/probe.py.
 "use strict";
 
-const { Server, serve } = require("../../../../adapters/kits/js");
+const { Server, serve } = require("../../../../checker/raftproof/kit/javascript");
 
 class Probe extends Server {
   savedTerm = 0;

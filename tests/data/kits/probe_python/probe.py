@@ -1,4 +1,4 @@
-"""The model for the probes of tests/adapters/test_conformance.py.
+"""The model for the probes of tests/checker/kit/test_conformance.py.
 
 A probe is not a Raft. It records each call as a log entry, and begins a write for that entry. When the write completes,
 the probe commits the entry, and sends a heartbeat to server 2.

@@ -5,7 +5,7 @@ from typing import Any
 
 from raftproof.judging.adapter.explore.library import Library, LibraryState
 from raftproof.judging.adapter.explore.views import ReportedView
-from raftproof.kit.dump import differing_fields
+from raftproof.kit.python.dump import differing_fields
 
 MAX_SHOWN_FIELDS = 3
 MAX_SHOWN_CHARACTERS = 40

@@ -23,7 +23,7 @@ from raftimpl.node.bootstrap import is_disk_machine
 from raftimpl.node.disk_machine import METHODS
 from raftimpl.node.machine import command_type_of, failure, require_methods
 from raftproof.common.errors import UsageError
-from raftproof.kit.dump import fields_of
+from raftproof.kit.python.dump import fields_of
 from raftproof.serving.torture.state_machine.replica_checker import (
     CommandOutcome,
     ReplicaChecker,

@@ -18,7 +18,7 @@ from raftimpl.node import StateMachineError
 from raftimpl.node.replica import Replica
 from raftimpl.steps import Steps
 from raftproof.common.errors import UsageError
-from raftproof.kit.dump import Dumper, differing_fields
+from raftproof.kit.python.dump import Dumper, differing_fields
 from raftproof.serving.torture.checks import TortureViolation
 
 COUNT_BYTES = 8

@@ -7,10 +7,10 @@ from random import Random
 from typing import Any
 
 import pytest
-from examples import paxos_ballots
 from hypothesis import assume, event, given, settings
 from hypothesis import strategies as st
 
+from examples import paxos_ballots
 from raftproof import (
     FORBID,
     Clock,

@@ -8,11 +8,11 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from examples.two_phase_commit import PROPERTIES as COMMIT_PROPERTIES
-from examples.two_phase_commit import two_phase_commit
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from examples.two_phase_commit import PROPERTIES as COMMIT_PROPERTIES
+from examples.two_phase_commit import two_phase_commit
 from raftproof import (
     DEFER,
     Deliver,

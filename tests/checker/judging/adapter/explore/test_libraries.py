@@ -20,7 +20,7 @@ from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServe
 from raftproof.judging.report.explorations import result_text
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.kit import Cluster, Host
-from raftproof.kit.stepped_loop import SteppedLoop
+from raftproof.kit.python.stepped_loop import SteppedLoop
 from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import Ask, Changed, mutant
 from tests.checker.judging.adapter.explore.support import TINY, adapter_of, checked, explored

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 import pytest
-from examples.job_queue import JobQueue
 
+from examples.job_queue import JobQueue
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.state_machine import torture_machine
 from tests.support.marks import thorough_among

@@ -8,8 +8,8 @@ from random import Random
 from typing import Any
 
 import pytest
-from examples.replicated_sqlite import Command, Database
 
+from examples.replicated_sqlite import Command, Database
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.state_machine import torture_machine
 

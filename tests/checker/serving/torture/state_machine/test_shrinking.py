@@ -3,9 +3,9 @@
 from typing import Any
 
 import pytest
-from examples.job_queue import JobQueue
 from hypothesis import strategies as st
 
+from examples.job_queue import JobQueue
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.state_machine import torture_machine
 from raftproof.serving.torture.state_machine.strategies import draw_commands, simplify_commands

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from examples.job_queue import JobQueue
 
+from examples.job_queue import JobQueue
 from raftproof.serving.torture.state_machine import torture_machine
 from tests.support.marks import thorough
 

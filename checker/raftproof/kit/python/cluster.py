@@ -1,0 +1,171 @@
+"""Implement the adapter protocol for a whole cluster: begin runs, route requests, and report failures."""
+
+import random
+import sys
+from collections.abc import Callable, Mapping
+from functools import cached_property
+from typing import Any
+
+import msgspec
+
+from raftproof.common.arguments import checks_arguments
+from raftproof.common.errors import UsageError
+from raftproof.common.version import __version__
+from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
+from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
+from raftproof.kit.python.failures import describe_failure
+from raftproof.kit.python.observed import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.server import Host, Json, Server
+from raftproof.kit.python.timers import ObservedLoopServer, measure_timing
+
+
+@checks_arguments
+class Cluster:
+    """A simulated cluster of `Server` objects, through which raftproof tests a Raft library written in Python.
+
+    Pass the cluster to `judge_adapter` to test it in the same process, or to `serve` to run it as a separate program.
+
+    Args:
+        name: The library and its version, for reports.
+        new_server: A factory that takes a `Host` and returns a server with an empty disk.
+
+    Attributes:
+        error: The last exception that a server has raised. The protocol reports only its text and its traceback.
+    """
+
+    def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
+        self.name = name
+        self.new_server = new_server
+        self.members: dict[str, ObservedServer] = {}
+        self.error: BaseException | None = None
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A worker process begins its own runs, so it needs no servers or messages, which may be unpicklable."""
+        of_this_run = ("_sent", "_distinct", "_dumper")
+        return {name: value for name, value in vars(self).items() if name not in of_this_run} | {
+            "members": {},
+            "error": None,
+        }
+
+    def ask(self, request: Mapping[str, Any]) -> Json:
+        """Execute one request of the adapter protocol, and return the response."""
+        if request["do"] == "begin":
+            try:
+                return self._begin(request)
+            except FAILURES as error:
+                return self._failure(error)
+        if request["do"] == "run":
+            try:
+                return {"results": self._run(request)}
+            except UnreadableError as error:
+                return {"error": str(error)}
+        name = self._sent.sent[request["message"]].to if request["do"] == "deliver" else request["server"]
+        return self._respond(self.members[name], request)
+
+    def close(self) -> None:
+        """Shut down all servers."""
+        for member in self.members.values():
+            member.discard()
+        self.members = {}
+
+    def _begin(self, request: Mapping[str, Any]) -> Json:
+        self.close()
+        self._begun = request
+        self._seed()
+        self._sent = Messages()
+        self._distinct = Messages(Dumper())
+        self.members = {
+            name: self._member(name, self._sent) for name in (*request["servers"], *request.get("spares", ()))
+        }
+        first = next(iter(self.members.values()))
+        server = first.server
+        if request.get("spares") and not hasattr(server, "change"):
+            return {"unsupported": "no membership changes"}
+        self._dumper = Dumper(server.left_out)
+        header = {"format": "raftproof/trace/1", "servers": request["servers"], **server.header}
+        if request.get("pending_writes") and not hasattr(server, "store"):
+            return {"unsupported": "no pending writes"}
+        declared = {
+            "promises": list(server.promises()),
+            "options": dict(server.declared_options),
+            "clock": dict(first.clock),
+            "cannot": dict(first.lacking),
+        }
+        return {
+            "peer": self.name,
+            "kit": f"python {__version__}",
+            **{name: value for name, value in declared.items() if value},
+            "header": header | ({"pending_writes": True} if request.get("pending_writes") else {}),
+            "can": first.capabilities,
+            "steps": [step for member in self.members.values() for step in member.steps({"do": "restart"})],
+        }
+
+    def _seed(self) -> None:
+        """Let a run repeat even if the library draws from Python's global generator, as for its election timeouts."""
+        random.seed(self._begun.get("seed", 0))
+
+    def _member(self, name: str, messages: Messages) -> ObservedServer:
+        server = self.new_server(Host(name, self._begun))
+        if not isinstance(server, Server):
+            raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
+        if not hasattr(server, "host"):
+            raise UsageError(f"{type(server).__name__} has no host: expected it to call super().__init__(host)")
+        has_pending_writes = self._begun.get("pending_writes", False)
+        if isinstance(server, EventLoopServer):
+            return ObservedLoopServer(server, messages, server.timing or self._timing, has_pending_writes)
+        return ObservedServer(server, messages, has_pending_writes)
+
+    @cached_property
+    def _timing(self) -> LibraryTiming:
+        return measure_timing(self.new_server)
+
+    def _run(self, request: Mapping[str, Any]) -> list[Json]:
+        """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
+        self._seed()
+        member = self._member(request["server"], self._distinct)
+        try:
+            for earlier in request["history"]:
+                member.repeat(earlier)
+            if request["history"]:
+                member.look()
+        except FAILURES as error:
+            return [self._failure(error)]
+        results = []
+        for input in request["inputs"]:
+            result = self._respond(member, input)
+            results.append(result)
+            if "steps" not in result:
+                break
+            dump = self._dumper.text(member.server)
+            result["hash"] = hash_of(dump)
+            if request.get("dump"):
+                result["dump"] = msgspec.json.decode(dump)
+        member.discard()
+        return results
+
+    def _respond(self, member: ObservedServer, request: Mapping[str, Any]) -> Json:
+        do = request["do"]
+        if do in member.server.unsupported:
+            return {"unsupported": member.server.unsupported[do]}
+        if not member.knows(do):
+            return {"unsupported": f"this adapter does not know {do}"}
+        try:
+            return {"steps": member.steps(request)}
+        except UnreadableError:
+            raise
+        except FAILURES as error:
+            return self._failure(error)
+
+    def _failure(self, error: BaseException) -> Json:
+        self.error = error
+        return describe_failure(error)
+
+
+def serve(cluster: Cluster) -> None:
+    """Answer requests from stdin until end of file. Anything that the library prints is redirected to stderr."""
+    output = sys.stdout
+    sys.stdout = sys.stderr
+    for line in sys.stdin.buffer:
+        output.buffer.write(msgspec.json.encode(cluster.ask(msgspec.json.decode(line))) + b"\n")
+        output.buffer.flush()
+    cluster.close()

@@ -1,0 +1,176 @@
+"""The base class for a library that runs on asyncio, and sets its own timers."""
+
+import asyncio
+from abc import abstractmethod
+from collections.abc import Awaitable, Mapping
+from copy import deepcopy
+from typing import Any, ClassVar, NamedTuple
+
+from raftproof.kit.python.server import Host, Json, Server
+from raftproof.kit.python.stepped_loop import SteppedLoop, replace_clocks
+
+CALL_TIMEOUT_S = 1.0
+
+
+class LibraryTiming(NamedTuple):
+    """The timers of a library, in seconds.
+
+    Attributes:
+        heartbeat: A leader contacts every follower at least this often.
+        min_election: A follower waits at least this long after its leader's last message before it campaigns.
+        max_election: A server without a leader campaigns at least this often.
+    """
+
+    heartbeat: float
+    min_election: float
+    max_election: float
+
+
+class CallError(Exception):
+    """The base class of the exceptions with which a remote call fails."""
+
+
+class CallTimeoutError(CallError, TimeoutError):
+    """Raised when the reply to a call does not arrive in time."""
+
+
+class UnreachableError(CallError, ConnectionError):
+    """Raised when a call fails before its timeout, as when a connection is refused or reset."""
+
+
+class RemoteCall(NamedTuple):
+    """The message that begins a call. The `reply` is the caller's future, which ends at the latest at the deadline.
+
+    The caller removes the error of a failed call from `failures`. The future must not store the error: the kit keeps
+    all messages, so the traceback would keep the library's tasks alive, and hide their unread exceptions.
+    """
+
+    peer: str
+    request: Any
+    reply: asyncio.Future[Any]
+    deadline: float
+    failures: list[CallError]
+
+
+class RemoteReply(NamedTuple):
+    """The message that ends a call."""
+
+    call: RemoteCall
+    result: Any
+
+
+class EventLoopServer(Server):
+    """One server of a library that runs on asyncio. The kit owns its clock, its random numbers and its remote calls.
+
+    You connect the library's transport and report its state, but name no timer. The kit runs each server on its own
+    simulated event loop. When raftproof asks for an election timeout or a heartbeat, the kit fires whichever timers
+    are next, until the server campaigns or sends heartbeats.
+
+    Define `start`, `propose`, `state`, `log` and `describe`, and connect the transport in one of two ways, or both:
+
+    - For one-way messages, send with `self.host.send`, and define `receive`.
+    - For remote calls, await `self.call`, and define `respond` and `describe_reply`.
+
+    Every method that gives the library an input may be a coroutine, and may wait as long as it likes. This includes
+    the optional methods of `Server`, such as `read`, `compact` and `change`. At a crash, all tasks and timers stop.
+
+    An exception is a failure of the library if asyncio would log it: it has ended a callback, or it has ended a task
+    or a future whose result nothing can read any more.
+
+    Attributes:
+        timing: The library's timers, as a `LibraryTiming`. By default, the kit measures them. If you state them,
+            raftproof also checks that the library keeps to them.
+        fatal_exceptions: The types of exceptions that are failures as soon as they end a task, even if the library
+            keeps that task and may read its result later.
+        loop: The event loop of the running server.
+    """
+
+    header: ClassVar[Mapping[str, str]] = {"network": "unordered"}
+    can = ()  # no hash can see where a coroutine waits
+    timing: ClassVar[LibraryTiming | None] = None
+    fatal_exceptions: ClassVar[tuple[type[BaseException], ...]] = ()
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        replace_clocks()
+        self.loop = SteppedLoop(0.0)
+        self.waiting_calls: list[RemoteCall] = []
+        self.failed_calls: list[RemoteCall] = []
+
+    @property
+    def peers(self) -> list[str]:
+        """The names of the initial voters, except this server."""
+        return [name for name in self.host.first_members if name != self.host.name]
+
+    async def call(self, peer: str, request: Any, timeout: float = CALL_TIMEOUT_S) -> Any:
+        """Make a remote call, and return the result of the peer's `respond`. The request and the reply are copied.
+
+        Args:
+            peer: The name of the server to call.
+            request: Any object that `describe` understands.
+            timeout: The seconds after which the library's real transport would give up.
+
+        Raises:
+            TimeoutError: The request or the reply was lost or late.
+            ConnectionError: The call has failed at once. As after a timeout, the peer may have handled the request.
+        """
+        if peer == self.host.name:
+            return deepcopy(await result_of(self.respond(peer, deepcopy(request))))
+        call = RemoteCall(peer, deepcopy(request), self.loop.create_future(), self.loop.now + timeout, [])
+        timer = self.loop.call_later(timeout, fail_call, call, CallTimeoutError(f"no reply from server {peer}"))
+        self.waiting_calls.append(call)
+        self.host.send(peer, call)
+        try:
+            result = await call.reply
+            if call.failures:
+                raise call.failures.pop()
+            return result
+        except (CallError, asyncio.CancelledError):  # the library may have a timeout of its own
+            self.failed_calls.append(call)
+            raise
+        finally:
+            timer.cancel()
+            self.waiting_calls = [other for other in self.waiting_calls if other is not call]
+
+    @abstractmethod
+    def start(self) -> Any:
+        """Start the library's server, using only what is stored on disk."""
+
+    @abstractmethod
+    def propose(self, value: str) -> Any:
+        """Propose a client's write. If the library refuses it, catch the exception, and call `self.host.refuse`."""
+
+    def receive(self, sender: str, message: Any) -> Any:
+        """Deliver a message that a peer has passed to `host.send`."""
+        raise NotImplementedError("the library sends messages, so its adapter must define receive")
+
+    def respond(self, sender: str, request: Any) -> Any:
+        """Handle a peer's `call`, and return the reply."""
+        raise NotImplementedError("the library makes calls, so its adapter must define respond")
+
+    def describe_reply(self, request: Any, reply: Any) -> Json:
+        """Describe a reply, like `describe`. The request helps if a reply omits the index that it acknowledges."""
+        raise NotImplementedError("the library makes calls, so its adapter must define describe_reply")
+
+    def on_exception(self, error: BaseException) -> None:
+        """Handle an exception that asyncio would only log. Override this method to tolerate a known, harmless one."""
+        raise error
+
+    def crash(self) -> None:
+        """Release what the kit does not own, such as open files. Do not stop the library gracefully."""
+
+    def timeout(self) -> None:
+        """Do not define this method: the kit fires the library's timers."""
+
+    def heartbeat(self) -> None:
+        """Do not define this method: the kit fires the library's timers."""
+
+
+async def result_of(result: Any) -> Any:
+    return await result if isinstance(result, Awaitable) else result
+
+
+def fail_call(call: RemoteCall, error: CallError) -> None:
+    if not call.reply.done():
+        call.failures.append(error)
+        call.reply.set_result(None)

@@ -1,0 +1,46 @@
+"""Describe an exception for raftproof: its text, its traceback, and which lines belong to the adapter."""
+
+import linecache
+import sys
+from collections.abc import Mapping
+from traceback import walk_tb
+from types import FrameType, ModuleType
+from typing import Any
+
+from raftproof.kit.python.server import Json
+
+KIT = "raftproof.kit"
+
+MAX_FRAMES = 30
+
+
+def describe_failure(error: BaseException) -> Json:
+    """Return the response for an exception. Its traceback omits the kit and the standard library."""
+    frames = [
+        {
+            "file": frame.f_code.co_filename,
+            "line": line,
+            "function": frame.f_code.co_qualname,
+            "code": linecache.getline(frame.f_code.co_filename, line).strip(),
+            "in_adapter": uses_kit(frame.f_globals),
+        }
+        for frame, line in walk_tb(error.__traceback__)
+        if not is_runtime(frame)
+    ]
+    return {"error": f"{type(error).__name__}: {error}", **({"traceback": frames[-MAX_FRAMES:]} if frames else {})}
+
+
+def is_runtime(frame: FrameType) -> bool:
+    """Return whether a frame belongs to the kit or to the standard library."""
+    module: str = frame.f_globals.get("__name__", "")
+    return module.startswith(KIT) or module.partition(".")[0] in sys.stdlib_module_names
+
+
+def uses_kit(namespace: Mapping[str, Any]) -> bool:
+    """Return whether a module imports the kit or one of its classes. Such a module is a part of the adapter."""
+    for value in list(namespace.values()):
+        if isinstance(value, ModuleType) and value.__name__ in ("raftproof", KIT):
+            return True
+        if isinstance(value, type) and any(base.__module__.startswith(KIT) for base in value.__mro__):
+            return True
+    return False

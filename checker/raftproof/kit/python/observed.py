@@ -1,0 +1,304 @@
+"""Turn a request into calls to a `Server`, and report their effects as steps."""
+
+from asyncio import CancelledError
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from inspect import iscoroutinefunction
+from typing import Any
+
+import msgspec
+
+from raftproof.common.errors import UsageError
+from raftproof.kit.python.dump import Dumper
+from raftproof.kit.python.event_loop import EventLoopServer
+from raftproof.kit.python.server import Json, Sent, Server
+
+ARGUMENTS: Mapping[str, tuple[str, ...]] = {
+    "timeout": (),
+    "heartbeat": (),
+    "propose": ("value",),
+    "crash": (),
+    "change": ("member", "to"),
+    "change_voters": ("add", "remove"),
+    "compact": (),
+    "read": ("read",),
+    "transfer": ("member",),
+    "check_quorum": (),
+    "apply": (),
+    "advance_clock": (),
+}
+"""The methods that requests call, each with the fields that become its arguments."""
+
+METHODS = {"tick": "advance_clock"}
+"""The method for a request, if it has another name."""
+
+OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
+"""Each of these methods declares the capability of its name."""
+
+CALLED_METHODS = (*ARGUMENTS, "start", "receive", "tick", "state", "log", "describe", "applied", "store", "promises")
+
+WRITE_REQUESTS = ("sync", "complete", "fail")
+
+EVENTS = {
+    "restart": "start",
+    "deliver": "receive",
+    "change": "propose",
+    "change_voters": "propose",
+    "apply": "other",
+    "tick": "other",
+}
+"""The event of the step for a request, if it has another name."""
+
+QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
+"""These steps are reported only if they have a visible effect."""
+
+MAX_TICKS = 100
+"""A library that still works after this number of iterations without an input has failed."""
+
+FAILURES = (Exception, SystemExit, CancelledError)
+"""Each of these is a failure of the library."""
+
+
+class Messages:
+    """Sent messages and their descriptions, by id. With a dumper, equal messages have the same id."""
+
+    def __init__(self, dumper: Dumper | None = None) -> None:
+        self.sent: list[Sent] = []
+        self.described: list[Json] = []
+        self._dumper = dumper
+        self._ids: dict[bytes, int] = {}
+
+    def add(self, sent: Sent, description: Json) -> Json:
+        """Store a message with its sender's description, and return the message as steps report it."""
+        id = len(self.sent)
+        if self._dumper:
+            key = self._dumper.text(sent, "a message") + msgspec.json.encode(description)
+            id = self._ids.setdefault(key, id)
+        if id == len(self.sent):
+            self.sent.append(sent)
+            self.described.append({**description, "from": sent.sender, "to": sent.to, "id": id})
+        return dict(self.described[id])
+
+
+class ObservedServer:
+    """A server, and what raftproof knows of it."""
+
+    def __init__(self, server: Server, messages: Messages, has_pending_writes: bool = False) -> None:
+        self.server = server
+        self._messages = messages
+        self._has_pending_writes = has_pending_writes
+        self._disk: Json = {"term": 0, "vote": None, "log": []}
+        self._is_up = False
+        self._state: Json = {}
+        self._log: list[Json] = []
+        self._applied: list[Json] = []
+
+    @property
+    def capabilities(self) -> list[str]:
+        can = [*self.server.can, *(name for name in OPTIONAL if hasattr(self.server, name))]
+        if not (self.knows("timeout") and self.knows("heartbeat")):
+            if not (self.knows("tick") and self.clock):
+                raise UsageError(
+                    f"{type(self.server).__name__} has no timers: expected the methods timeout and heartbeat, "
+                    "or the method advance_clock and the attribute declared_clock"
+                )
+            can += [name for name in ("tick", "own_timers") if name not in can]
+        return [*can, "pending_writes"] if hasattr(self.server, "store") else can
+
+    @property
+    def lacking(self) -> Mapping[str, str]:
+        """The capabilities that the kit would have added by itself, each with the reason why it has not."""
+        return {}
+
+    @property
+    def clock(self) -> Mapping[str, float]:
+        return self.server.declared_clock
+
+    def knows(self, do: str) -> bool:
+        method = METHODS.get(do, do)
+        if do in ("timeout", "heartbeat"):
+            return getattr(type(self.server), do) is not getattr(Server, do)
+        return do in ("deliver", "restart", *WRITE_REQUESTS) or (method in ARGUMENTS and hasattr(self.server, method))
+
+    def take(self, request: Mapping[str, Any]) -> None:
+        """Give the server the input of a request."""
+        self.server.host.prepare(request)
+        if request["do"] == "deliver":
+            sender, _, message = self._messages.sent[request["message"]]
+            self._receive(sender, message)
+        elif request["do"] == "restart":
+            self._call("start")
+            self._require_methods()
+            self._is_up = True
+        elif request["do"] == "crash":
+            self._is_up = False
+            self.server.host.writes.clear()
+            self.server.host.stored = 0
+            self._call("crash")
+        elif request["do"] in WRITE_REQUESTS:
+            getattr(self, f"_{request['do']}")()
+        else:
+            method = METHODS.get(request["do"], request["do"])
+            self._call(method, *(request[field] for field in ARGUMENTS[method]))
+        self._complete_at_once()
+
+    def _call(self, method: str, *arguments: Any) -> None:
+        getattr(self.server, method)(*arguments)
+
+    def _require_methods(self) -> None:
+        """Raise UsageError if the server has a name that the kit would call, but that is not a suitable method."""
+        for name in CALLED_METHODS:
+            found, owner = getattr(self.server, name, len), type(self.server).__name__
+            if not callable(found):
+                raise UsageError(f"{owner}.{name} is {found!r}, but raftproof calls {name}(): rename your attribute")
+            if iscoroutinefunction(found) and not isinstance(self.server, EventLoopServer):
+                raise UsageError(f"{owner}.{name} is async: expected a plain method, or a subclass of EventLoopServer")
+
+    def _receive(self, sender: str, message: Any) -> None:
+        self.server.receive(sender, message)
+
+    def _describe(self, message: Any) -> Json:
+        return self.server.describe(message)
+
+    def _sync(self) -> None:
+        host = self.server.host
+        self._call("store", host.writes[host.stored])
+        host.stored += 1
+
+    def _complete(self) -> None:
+        host = self.server.host
+        if not host.stored:
+            self._sync()
+        host.stored -= 1
+        self._call("written", host.writes.pop(0))
+
+    def _fail(self) -> None:
+        writes, self.server.host.writes = self.server.host.writes, []
+        if not hasattr(self.server, "failed"):
+            raise OSError("a write has failed, and the server stops")
+        self._call("failed", writes)
+
+    def _complete_at_once(self) -> None:
+        """In a run without pending writes, each is part of the step that has begun it."""
+        while self.server.host.writes and not self._has_pending_writes and self.server.host.may_write():
+            self._complete()
+
+    def discard(self) -> None:
+        """Let a server that is no longer needed close its files. It may have failed before."""
+        if self._is_up:
+            with suppress(*FAILURES):
+                self.take({"do": "crash"})
+
+    def look(self) -> None:
+        """Take the present state of the server as known."""
+        self._state = self.server.state()
+        self._log = list(self.server.log())
+        self._applied = list(self.server.applied()) if hasattr(self.server, "applied") else []
+
+    def steps(self, request: Mapping[str, Any]) -> list[Json]:
+        """Execute a request; return its steps."""
+        self.take(request)
+        if request["do"] == "crash":
+            return []
+        steps = self._unseen_step(request) if self._is_unseen() else self._whole_step(request)
+        if "crash_after" in request:
+            self.take({"do": "crash"})
+        for _ in self._ticks():
+            steps += self._whole_step({"do": "other"})
+        return steps
+
+    def repeat(self, request: Mapping[str, Any]) -> None:
+        """Execute a request with the same inputs to the library as `steps`, but report nothing."""
+        self.take(request)
+        if self._is_unseen():
+            self._read_disk()
+        if "crash_after" in request:
+            self.take({"do": "crash"})
+        for _ in self._ticks():
+            pass
+
+    def _ticks(self) -> Iterator[None]:
+        """Tick a running server until it is idle, and yield after each tick that did work."""
+        for _ in range(MAX_TICKS):
+            self.server.host.prepare({})
+            if not (self._is_up and self.server.tick()):
+                return
+            self._complete_at_once()
+            yield
+        raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_TICKS} ticks")
+
+    def _is_unseen(self) -> bool:
+        return self.server.host.has_lost_write and not self.server.host.sent
+
+    def _read_disk(self) -> None:
+        self.take({"do": "crash"})
+        self.take({"do": "restart"})
+
+    def _whole_step(self, request: Mapping[str, Any]) -> list[Json]:
+        host = self.server.host
+        event = EVENTS.get(request["do"], request["do"])
+        state = self._state
+        log = self._log
+        applied = [] if event == "start" else self._applied
+        self.look()
+        effects = {
+            "log": change_of(log, self._log),
+            "applied": change_of(applied, self._applied),
+            "answers": host.answers,
+            "refused": host.refused,
+            "read": request.get("read"),
+            "failed_call": request.get("failed_call"),
+            "disk": self._has_pending_writes and self._disk_change(),
+            "pending": self._has_pending_writes and len(host.writes),
+        }
+        step = {"server": host.name, "event": event, "state": self._state}
+        if event == "receive":
+            step["message"] = dict(self._messages.described[request["message"]])
+        step |= {name: value for name, value in effects.items() if value}
+        step["sends"] = [self._messages.add(sent, self._described(sent.message)) for sent in host.sent]
+        has_effect = state != self._state or host.sent or any(effects.values())
+        return [step] if has_effect or event not in QUIET_EVENTS else []
+
+    def _disk_change(self) -> Json | None:
+        before = self._disk
+        now = self.server.disk_state()  # type: ignore[attr-defined]
+        self._disk = {**now, "log": list(now["log"])}
+        return None if self._disk == before else {**now, "log": change_of(before["log"], self._disk["log"])}
+
+    def _unseen_step(self, request: Mapping[str, Any]) -> list[Json]:
+        """The server has lost a write before it sent anything. So only the earlier writes of the step count."""
+        before = self._state
+        log = self._log
+        whole = self._whole_step(request)
+        in_memory = (self._state["term"], self._state["vote"], self._log)
+        self._read_disk()
+        saved = self.server.state()
+        self._log = list(self.server.log())
+        on_disk = (saved["term"], saved["vote"], self._log)
+        if on_disk == (before["term"], before["vote"], log):
+            return []
+        if on_disk == in_memory:
+            return whole
+        has_campaigned = saved["term"] > before["term"] and saved["vote"] == self.server.host.name
+        self._state = {name: saved[name] for name in ("term", "vote", "last")}
+        self._state |= {"role": "candidate" if has_campaigned else "follower", "commit": before["commit"]}
+        step = {"server": self.server.host.name, "event": "other", "state": self._state, "sends": []}
+        change = change_of(log, self._log)
+        return [step | {"log": change} if change else step]
+
+    def _described(self, message: Any) -> Json:
+        description: object = self._describe(message)
+        if not isinstance(description, dict):  # such as a message of `raftproof.testing`
+            description = msgspec.to_builtins(description)
+        if not isinstance(description, dict):
+            raise UsageError(f'describe() returned {description!r}: expected a dict with a "type" and a "term"')
+        return description
+
+
+def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:
+    if before == after:
+        return None
+    keep = 0
+    while keep < min(len(before), len(after)) and before[keep] == after[keep]:
+        keep += 1
+    return {"keep": keep, "entries": after[keep:]}

@@ -1,0 +1,260 @@
+"""An asyncio event loop on which time passes only on request, one timer at a time, and the clocks that follow it."""
+
+import asyncio
+import ctypes
+import datetime
+import gc
+import sys
+import time
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from contextvars import Context
+from functools import cache, wraps
+from heapq import heappop, heappush
+from pathlib import PurePath
+from types import FrameType
+from typing import Any, NamedTuple, NoReturn
+
+from raftproof.kit.python.failures import is_runtime
+from raftproof.kit.python.unread import ErrorContext, UnreadExceptions
+
+MAX_CALLBACKS = 100_000
+
+BRIEF_PAUSE_S = 0.01
+"""A step includes the pauses that begin in it and end within this time, such as a sleep that simulates a disk."""
+
+ROUNDING_S = 1e-9
+
+EPOCH_S = 1_700_000_000
+"""The clocks start here, because libraries use 0 for "long ago"."""
+
+UNWINDING_ROUNDS = 10
+"""The clean-up of a cancelled task may wait again."""
+
+
+class Timer(NamedTuple):
+    """A scheduled callback. Timers are numbered in the order in which they are set."""
+
+    deadline: float
+    number: int
+    handle: asyncio.TimerHandle
+    delay: float
+    file: str
+    line: int
+
+    def __str__(self) -> str:
+        return f"{round(self.delay * 1000)} ms at {PurePath(self.file).name}:{self.line}"
+
+
+class SteppedLoop(asyncio.BaseEventLoop):
+    """The event loop of one server, from its start to its crash.
+
+    Attributes:
+        now: The time in seconds.
+    """
+
+    _ready: deque[asyncio.Handle]
+
+    def __init__(self, now: float) -> None:
+        super().__init__()
+        self.now = now
+        self._timers_set = 0
+        self._errors: list[BaseException] = []
+        self._timers: list[Timer] = []  # a heap
+        self._new_timers: list[Timer] = []
+        self._tasks: dict[asyncio.Task[Any], None] = {}  # ordered, and safe from the garbage collector
+        self._unread = UnreadExceptions()
+
+    def __del__(self) -> None:
+        """Do not warn of an open loop: this one has no resources."""
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Execute a block with this loop as the running one, and then all the callbacks that it has made ready."""
+        outer = asyncio._get_running_loop()
+        asyncio._set_running_loop(self)
+        try:
+            yield
+            self._run_ready()
+        finally:
+            asyncio._set_running_loop(outer)
+
+    def _run_ready(self) -> None:
+        for _ in range(MAX_CALLBACKS):
+            if not self._ready:
+                break
+            if not (handle := self._ready.popleft()).cancelled():
+                handle._run()
+        else:
+            self._ready.clear()
+            raise RuntimeError("a task spins without waiting for a timer or a message")
+
+    def take_errors(self, server: object, fatal: tuple[type[BaseException], ...] = ()) -> list[BaseException]:
+        """Return the exceptions that asyncio would have logged since the last call, and unread ones that are fatal."""
+        self._errors += self._unread.take_instances(fatal)
+        for context in self._unread.take_lost(server):
+            with self.running():
+                super().call_exception_handler(context)  # the library may have set its own handler
+        errors, self._errors = self._errors, []
+        return errors
+
+    def start_input(self, work: Coroutine[Any, Any, Any]) -> None:
+        """Run a coroutine of the adapter. The kit is its caller, so no handler of the library gets its exception."""
+        self.create_task(work).add_done_callback(self._end_input)
+
+    def _end_input(self, task: asyncio.Task[Any]) -> None:
+        if not task.cancelled() and (error := task.exception()):
+            self._errors.append(error)
+
+    def last_deadline(self, until: float) -> float:
+        """Return the deadline of the last timer that is due by a time, but at least the present time."""
+        due = (timer for timer in self._timers if timer.deadline <= until + ROUNDING_S)
+        return max([self.now, *(timer.deadline for timer in due if not timer.handle.cancelled())])
+
+    def fire_next(self, until: float) -> Timer | None:
+        """Advance to the next timer and run it, unless it is due after `until`.
+
+        If no timer is due, the clock advances to `until`.
+        """
+        while self._timers and self._timers[0].handle.cancelled():
+            heappop(self._timers)
+        if not self._timers or self._timers[0].deadline > until + ROUNDING_S:
+            self.now = max(self.now, until)
+            return None
+        timer = heappop(self._timers)
+        self.now = max(self.now, timer.deadline)
+        self.begin_step()
+        self._fire(timer)
+        return timer
+
+    def _fire(self, timer: Timer) -> None:
+        with self.running():
+            timer.handle._run()
+            timer.handle.cancel()  # a timer that ends early is still in the heap
+
+    def begin_step(self) -> None:
+        """Note that the timers which are already set do not belong to the next step."""
+        self._new_timers.clear()
+
+    def skip_brief_pauses(self) -> None:
+        """Fire the timers of the present step that would be due within `BRIEF_PAUSE_S`, without moving the clock.
+
+        Moving it would let a busy server's clock run faster than the others.
+        """
+        due: list[tuple[float, Timer]] = []
+        skipped = 0.0
+        for _ in range(MAX_CALLBACKS):
+            for timer in self._new_timers:
+                if skipped + timer.delay <= BRIEF_PAUSE_S + ROUNDING_S:
+                    heappush(due, (skipped + timer.delay, timer))
+            self._new_timers.clear()
+            if not due:
+                return
+            skipped, timer = heappop(due)
+            if not timer.handle.cancelled():
+                self._fire(timer)
+
+    def unwind(self) -> None:
+        """End all tasks. Otherwise the garbage collector would run their clean-up during a later run."""
+        for _ in range(UNWINDING_ROUNDS):
+            if self._tasks:
+                with self.running():
+                    for task in list(self._tasks):
+                        task.cancel()
+
+    # The methods of an event loop
+
+    def time(self) -> float:
+        return self.now
+
+    def is_running(self) -> bool:
+        return asyncio._get_running_loop() is self
+
+    def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> asyncio.TimerHandle:  # type: ignore[override]
+        handle = asyncio.TimerHandle(when, callback, args, self, context)
+        frame: FrameType = sys._getframe(1)
+        while is_runtime(frame) and frame.f_back:
+            frame = frame.f_back
+        # Like a real timer, it takes some time, or a loop that sleeps for the rounding error would never end.
+        delay = max(when - self.now, 1e-6)
+        timer = Timer(self.now + delay, self._timers_set, handle, delay, frame.f_code.co_filename, frame.f_lineno)
+        self._timers_set += 1
+        heappush(self._timers, timer)
+        self._new_timers.append(timer)
+        return handle
+
+    def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
+        task = super().create_task(coro, **options)
+        self._tasks[task] = None
+        task.add_done_callback(self._note_end)
+        return task
+
+    def _note_end(self, task: asyncio.Task[Any]) -> None:
+        del self._tasks[task]
+        self._unread.watch(task)
+
+    def create_future(self) -> asyncio.Future[Any]:
+        future = super().create_future()
+        future.add_done_callback(self._unread.watch)
+        return future
+
+    def call_exception_handler(self, context: ErrorContext) -> None:
+        if "future" in context and context.get("message", "").endswith("never retrieved"):
+            self._unread.note_destruction(context)
+        elif "exception" in context:
+            super().call_exception_handler(context)
+
+    def default_exception_handler(self, context: ErrorContext) -> None:
+        if context.get("exception") is not None:
+            self._errors.append(context["exception"])
+
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
+        async def run() -> Any:
+            return func(*args)
+
+        return self.create_task(run())
+
+    def add_signal_handler(self, sig: int, callback: Any, *args: Any) -> None:  # type: ignore[override]
+        """Do nothing: a simulated server gets no signals."""
+
+    def _write_to_self(self) -> None:
+        """Do nothing: this loop never sleeps, so `call_soon_threadsafe` need not wake it."""
+
+    def _refuse_socket(self, *args: Any, **options: Any) -> NoReturn:
+        raise RuntimeError("the simulated event loop has no sockets: replace the library's transport in the adapter")
+
+    create_server = create_connection = create_datagram_endpoint = getaddrinfo = _refuse_socket
+
+
+def simulated_time() -> float | None:
+    """Return the seconds since 1970 on the clock of the running server, or None outside a server."""
+    loop = asyncio._get_running_loop()
+    return EPOCH_S + loop.now if isinstance(loop, SteppedLoop) else None
+
+
+def simulated_clock(real: Callable[[], Any], is_nanoseconds: bool) -> Callable[[], Any]:
+    @wraps(real)
+    def clock() -> Any:
+        now = simulated_time()
+        if now is None:
+            return real()
+        return round(now * 1e9) if is_nanoseconds else now
+
+    return clock
+
+
+@cache
+def replace_clocks() -> None:
+    """Let the modules `time` and `datetime` show a server's own time to its code. All other code sees the real time."""
+    names = [name + unit for name in ("time", "monotonic", "perf_counter") for unit in ("", "_ns")]
+    clocks = {id(getattr(time, name)): simulated_clock(getattr(time, name), name.endswith("_ns")) for name in names}
+    for module in list(sys.modules.values()):  # the library may have run `from time import monotonic`
+        namespace = vars(module) if isinstance(module, type(sys)) else {}
+        namespace.update({name: clocks[id(value)] for name, value in namespace.items() if id(value) in clocks})
+
+    # A subclass of datetime would confuse the libraries that compare types, so the immutable class itself is changed.
+    (methods,) = gc.get_referents(vars(datetime.datetime))
+    methods["now"] = classmethod(lambda cls, tz=None: cls.fromtimestamp(time.time(), tz))
+    methods["utcnow"] = classmethod(lambda cls: cls.now(datetime.UTC).replace(tzinfo=None))
+    ctypes.pythonapi.PyType_Modified(ctypes.py_object(datetime.datetime))

@@ -1,0 +1,358 @@
+"""Drive a server on an event loop: derive the requests "timeout", "heartbeat" and "tick" from its own timers.
+
+docs/design/event-loops.md explains the rules. The kits for JavaScript and Java follow the same rules.
+"""
+
+import math
+import random
+from collections import defaultdict, deque
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import suppress
+from copy import deepcopy
+from itertools import count, pairwise
+from typing import Any
+
+from raftproof.kit.python.event_loop import (
+    EventLoopServer,
+    LibraryTiming,
+    RemoteCall,
+    RemoteReply,
+    UnreachableError,
+    fail_call,
+    result_of,
+)
+from raftproof.kit.python.observed import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.server import Host, Json, Server
+from raftproof.kit.python.stepped_loop import SteppedLoop
+
+VOTE_REQUESTS = ("RequestVote", "PreVote")
+FROM_LEADER = ("AppendEntries", "Heartbeat", "InstallSnapshot")
+
+MIN_TICKS_PER_ELECTION = 6
+MAX_TICKS_PER_ELECTION = 40
+MAX_ELECTION_TICKS = 1_000
+
+PATIENCE = 4
+"""A server that has not campaigned after this many of its longest election timeouts never will."""
+
+MAX_TIMERS = 12
+"""A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats."""
+
+UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
+UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both"
+
+MEASURED_SERVERS = ("1", "2", "3", "4", "5")
+MEASURED_CLUSTERS = 12
+MEASURED_DELIVERIES = 200
+
+MAX_RETRY_FACTOR = 3
+"""A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer."""
+
+
+class ObservedLoopServer(ObservedServer):
+    """Gives a server its inputs on its event loop. Each timer with a visible effect and each failed call is a step."""
+
+    server: EventLoopServer
+
+    def __init__(
+        self, server: EventLoopServer, messages: Messages, timing: LibraryTiming, has_pending_writes: bool = False
+    ) -> None:
+        super().__init__(server, messages, has_pending_writes)
+        self._timing = timing
+        self._seeds = count()
+        self._crashed_loops: list[SteppedLoop] = []
+        self._may_idle_until = 0.0
+        """Until this time, a follower is known not to campaign, because it has heard from its leader."""
+
+    @property
+    def capabilities(self) -> list[str]:
+        makes_calls = type(self.server).respond is not EventLoopServer.respond
+        timers = ["tick", "own_timers"] if self.clock else []
+        return [*super().capabilities, *timers, *(["unreachable"] if makes_calls else [])]
+
+    @property
+    def lacking(self) -> Mapping[str, str]:
+        return {} if self.clock else {"tick": UNKNOWN_TIMING}
+
+    @property
+    def clock(self) -> Mapping[str, float]:
+        heartbeat, min_election, max_election = self._timing
+        tick = min_election / ticks_per_election(self._timing)
+        if not 0 < heartbeat <= min_election - tick or max_election > MAX_ELECTION_TICKS * tick:
+            return {}
+        return {
+            "heartbeat_ticks": math.ceil(round(heartbeat / tick, 6)),
+            "min_election_ticks": ticks_per_election(self._timing),
+            "max_election_ticks": math.ceil(round(max_election / tick, 6)),
+        }
+
+    def knows(self, do: str) -> bool:
+        return do in ("tick", "unreachable") or super().knows(do)
+
+    def discard(self) -> None:
+        super().discard()
+        for loop in (*self._crashed_loops, self.server.loop):
+            with suppress(*FAILURES):
+                loop.unwind()
+
+    def repeat(self, request: Mapping[str, Any]) -> None:
+        self.steps(request)
+
+    def steps(self, request: Mapping[str, Any]) -> list[Json]:
+        match request["do"]:
+            case "timeout":
+                causes = self._until_timeout()
+            case "heartbeat":
+                causes = self._until_heartbeat()
+            case "tick":
+                tick = self._timing.min_election / ticks_per_election(self._timing)
+                causes = self._fire_timers(self.server.loop.now + tick)
+            case "unreachable":
+                causes = self._fail_calls(request["member"])
+            case "deliver" if is_late(self._messages.sent[request["message"]].message):
+                causes = iter(())
+            case _:
+                steps = super().steps(request)
+                self._note_leader(steps)
+                return steps
+        return self._report_each(request, causes)
+
+    def idle(self, seconds: float) -> list[Json]:
+        """Let some time pass, and return the steps."""
+        return self._report_each({}, self._fire_timers(self.server.loop.now + seconds))
+
+    def _report_each(self, request: Mapping[str, Any], causes: Iterator[Json]) -> list[Json]:
+        """Report a step after each cause, which has the step's field "timer" or "failed_call"."""
+        host = self.server.host
+        host.prepare(request)
+        steps: list[Json] = []
+        for cause in causes:
+            self._complete_at_once()
+            has_crashed = host.has_crashed
+            report = self._unseen_step if self._is_unseen() else self._whole_step
+            steps += [step | cause for step in report({"do": "other", **cause})]
+            if has_crashed:
+                break
+            host.begin_step()
+        if "crash_after" in request:
+            self.take({"do": "crash"})
+        return steps
+
+    # Inputs
+
+    def _call(self, method: str, *arguments: Any) -> None:
+        server = self.server
+        if method == "crash":  # its tasks are not cancelled yet, because their clean-up could reach the disk
+            server.crash()
+            for call in server.waiting_calls:
+                call.reply.cancel()
+            self._crashed_loops.append(server.loop)
+            server.loop = SteppedLoop(server.loop.now)
+            server.waiting_calls, self._may_idle_until = [], 0.0
+        else:
+            self._run(lambda: getattr(server, method)(*arguments))
+
+    def _run(self, action: Callable[[], Any]) -> None:
+        """Run an input and all the work that follows from it. The input may return a coroutine."""
+        loop = self.server.loop
+        self._seed()
+        loop.begin_step()
+        with loop.running():
+            if isinstance(result := action(), Awaitable):
+                loop.start_input(result_of(result))
+        loop.skip_brief_pauses()
+        self._raise_errors()
+
+    def _seed(self) -> None:
+        """Give each server its own random numbers, which do not depend on the steps of the other servers."""
+        random.seed(f"{self.server.host.seed} {self.server.host.name} {next(self._seeds)}")
+
+    def _raise_errors(self) -> None:
+        for error in self.server.loop.take_errors(self.server, self.server.fatal_exceptions):
+            self.server.on_exception(error)
+
+    def _receive(self, sender: str, message: Any) -> None:
+        if isinstance(message, RemoteReply):
+            self._run(lambda: message.call.reply.set_result(message.result))
+        elif isinstance(message, RemoteCall):
+            self._run(lambda: self._respond(sender, message))
+        else:
+            self._call("receive", sender, message)
+
+    async def _respond(self, sender: str, call: RemoteCall) -> None:
+        result = await result_of(self.server.respond(sender, deepcopy(call.request)))
+        self.server.host.send(sender, RemoteReply(call, deepcopy(result)))
+
+    def _describe(self, message: Any) -> Json:
+        if isinstance(message, RemoteReply):
+            return self.server.describe_reply(message.call.request, message.result)
+        return self.server.describe(message.request if isinstance(message, RemoteCall) else message)
+
+    def _fail_calls(self, peer: str) -> Iterator[Json]:
+        for call in list(self.server.waiting_calls):
+            if call.peer == peer and not call.reply.done():
+                self._run(lambda call=call: fail_call(call, UnreachableError(f"server {peer} is unreachable")))  # type: ignore[misc]
+                yield self._failure_of(call)
+
+    def _failure_of(self, call: RemoteCall) -> Json:
+        self.server.failed_calls.clear()
+        return {"failed_call": {**self._describe(call), "from": self.server.host.name, "to": call.peer}}
+
+    # Timers
+
+    def _fire_timers(self, until: float) -> Iterator[Json]:
+        """Fire the timers that are due by a time, and yield after each timer with a visible effect."""
+        server, host = self.server, self.server.host
+        self._seed()
+        server.failed_calls.clear()  # an earlier input may have cancelled calls that it no longer needed
+        applied = len(self._applied)
+        while timer := server.loop.fire_next(until):
+            self._raise_errors()
+            has_output = host.sent or host.answers or host.refused or host.has_crashed or server.failed_calls
+            has_writes = host.writes and not self._has_pending_writes
+            has_applied = hasattr(server, "applied") and len(server.applied()) != applied
+            if has_output or has_writes or has_applied or server.state() != self._state:
+                server.loop.skip_brief_pauses()
+                self._raise_errors()
+                yield {"timer": str(timer), **(self._failure_of(server.failed_calls[0]) if server.failed_calls else {})}
+                applied = len(self._applied)
+
+    def _after_calls(self, seconds: float) -> float:
+        """Return the time that is some seconds after the end of all waiting calls, for which a timer may wait."""
+        return max([self.server.loop.now, *(call.deadline for call in self.server.waiting_calls)]) + seconds
+
+    def _until_timeout(self) -> Iterator[Json]:
+        """Let time pass until the server asks for votes, or wins or loses its office. A leader waits one timeout."""
+        leads = self._leads()
+        longest = self._timing.max_election
+        until = self.server.loop.now + longest if leads else self._after_calls(PATIENCE * longest)
+        self._may_idle_until = 0.0
+        fired = 0
+        for cause in self._fire_timers(until):
+            sends = [self._describe(sent.message)["type"] for sent in self.server.host.sent]
+            fired += bool(sends)
+            yield cause
+            if fired == MAX_TIMERS or leads != self._leads() or any(kind in VOTE_REQUESTS for kind in sends):
+                return
+
+    def _until_heartbeat(self) -> Iterator[Json]:
+        """Let a leader's time pass until it sends something. Any other server only waits while it cannot time out."""
+        loop, heartbeat = self.server.loop, self._timing.heartbeat
+        if not self._leads():
+            yield from self._fire_timers(min(loop.now + heartbeat, self._may_idle_until))
+            return
+        # Each follower may have its own timer. These timers fire together, at the deadline of the last one, so that no
+        # time passes while the new calls are in flight.
+        loop.now = loop.last_deadline(loop.now + heartbeat)
+        for cause in self._fire_timers(self._after_calls(self._timing.max_election)):
+            has_sent = bool(self.server.host.sent)
+            yield cause
+            if not self._leads():
+                return
+            if has_sent:
+                yield from self._fire_timers(loop.now)
+                return
+
+    def _leads(self) -> bool:
+        return bool(self._state["role"] == "leader")
+
+    def _note_leader(self, steps: list[Json]) -> None:
+        for step in steps:
+            message = step.get("message", {})
+            is_refused = any(sent.get("success") is False for sent in step["sends"])
+            if message.get("type") in FROM_LEADER and message.get("term") == step["state"]["term"] and not is_refused:
+                self._may_idle_until = self.server.loop.now + self._timing.min_election / 2
+
+
+def ticks_per_election(timing: LibraryTiming) -> int:
+    """Return the number of ticks in the shortest election timeout.
+
+    A call that begins during a tick is answered after it, so a tick should last at most half a heartbeat interval.
+    """
+    wanted = math.ceil(round(2 * timing.min_election / timing.heartbeat, 6)) if timing.heartbeat else 0
+    return min(max(wanted, MIN_TICKS_PER_ELECTION), MAX_TICKS_PER_ELECTION)
+
+
+def is_late(message: Any) -> bool:
+    """Return whether a message is the reply to a call that has ended, or whose caller has crashed."""
+    return isinstance(message, RemoteReply) and message.call.reply.done()
+
+
+class MeasuredCluster:
+    """A cluster without faults, in which the kit watches the library's timers."""
+
+    def __init__(self, new_server: Callable[[Host], Server], seed: int) -> None:
+        self._messages = Messages()
+        self._waiting: deque[Json] = deque()
+        self.members: dict[str, ObservedLoopServer] = {}
+        for name in MEASURED_SERVERS:
+            server = new_server(Host(name, {"servers": list(MEASURED_SERVERS), "seed": seed}))
+            assert isinstance(server, EventLoopServer)
+            self.members[name] = ObservedLoopServer(server, self._messages, UNMEASURED)
+
+    def ask(self, name: str, do: str) -> list[Json]:
+        """Execute a request, and return the messages that the server has sent. They wait for `deliver_all`."""
+        sent = [message for step in self.members[name].steps({"do": do}) for message in step["sends"]]
+        self._waiting += sent
+        return sent
+
+    def deliver_all(self) -> None:
+        for _ in range(MEASURED_DELIVERIES):
+            if self._waiting:
+                message = self._waiting.popleft()
+                steps = self.members[message["to"]].steps({"do": "deliver", "message": message["id"]})
+                self._waiting += [sent for step in steps for sent in step["sends"]]
+
+    def now(self, name: str) -> float:
+        return self.members[name].server.loop.now
+
+    def elect(self) -> str | None:
+        for name in MEASURED_SERVERS:
+            self.ask(name, "restart")
+        for name in MEASURED_SERVERS * 2:
+            self.deliver_all()
+            if leader := next((other for other, member in self.members.items() if member._leads()), None):
+                return leader
+            self.ask(name, "timeout")
+        return None
+
+    def measure(self, gaps: list[float], waits: list[float], retries: list[float], phases: random.Random) -> None:
+        """Add the gaps between heartbeats, and how long followers wait for their first and their second campaign."""
+        leader = self.elect()
+        if leader is None:
+            return
+        followers = [name for name in MEASURED_SERVERS if name != leader]
+        contacts: dict[str, list[float]] = defaultdict(list)
+        for _ in range(len(MEASURED_SERVERS) * 2):
+            for follower in followers:  # the wait may depend on the phase of a periodic check
+                self.members[follower].idle(phases.random() * min(waits, default=0) / len(followers) / 2)
+            for message in self.ask(leader, "heartbeat"):
+                contacts[message["to"]].append(self.now(leader))
+            self.deliver_all()
+        gaps += [later - earlier for times in contacts.values() for earlier, later in pairwise(times)]
+        for follower in followers:
+            for samples in (waits, retries):
+                start = self.now(follower)
+                if any(message["type"] in VOTE_REQUESTS for message in self.ask(follower, "timeout")):
+                    samples.append(self.now(follower) - start)
+
+
+def measure_timing(new_server: Callable[[Host], Server]) -> LibraryTiming:
+    """Watch the timers of a few clusters. If they fail, return UNMEASURED: the judge will report the failure."""
+    gaps: list[float] = []
+    waits: list[float] = []
+    retries: list[float] = []
+    for seed in range(MEASURED_CLUSTERS):
+        cluster = MeasuredCluster(new_server, seed)
+        with suppress(*FAILURES):
+            cluster.measure(gaps, waits, retries, random.Random(seed))
+        for member in cluster.members.values():
+            member.discard()
+        if not (gaps and waits):
+            return UNMEASURED
+    heartbeat, shortest = max(gaps), min(waits)
+    longest = max(time for time in waits + retries if time <= MAX_RETRY_FACTOR * max(waits))
+    margin = (longest - shortest) / 4  # a sample misses the ends of the range
+    # The margin must leave room for a heartbeat, or there could be no runs with ticks.
+    min_election = max(shortest - margin, shortest / 2, min(1.21 * heartbeat, 0.9 * shortest))
+    return LibraryTiming(heartbeat, min_election, longest + margin)

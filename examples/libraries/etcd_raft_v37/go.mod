@@ -1,0 +1,12 @@
+module raftproof/adapters/etcd_raft
+
+go 1.26
+
+require go.etcd.io/raft/v3 v3.7.0
+
+require (
+	google.golang.org/protobuf v1.36.11
+	raftproof/kit v0.0.0
+)
+
+replace raftproof/kit => ../../../checker/raftproof/kit/go

@@ -1,0 +1,108 @@
+"""Single situations in which the judge has misunderstood a design."""
+
+import pytest
+from msgspec.structs import replace
+
+from raftproof import judge_adapter, scripted
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.judging.adapter import check_adapter
+from raftproof.judging.adapter.descriptions import describe_difference
+from raftproof.judging.adapter.findings.causes import causes_of
+from raftproof.judging.adapter.findings.story import story_of
+from raftproof.kit import ObservedVote
+from raftproof.oracle.steps import Other
+from tests.checker.judging.adapter.designs.catalogue import DESIGNS, Design
+from tests.checker.judging.adapter.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
+from tests.checker.judging.adapter.designs.templates import Durable, PlainAdapter
+
+
+@pytest.mark.parametrize("name", ["async-log", "term-1"])
+def test_the_self_check_accepts(name):
+    assert judge_adapter(DESIGNS[name].build(), only=["self-check"])
+
+
+def test_a_first_start_with_a_vote_gets_fitting_advice():
+    class BeginsWithAVote(PlainAdapter):
+        def start(self):
+            self.disk = Durable(term=1, vote="1")
+            super().start()
+
+    report = str(judge_adapter(BeginsWithAVote, only=["self-check"]))
+    assert "reference/designs" in report
+    assert "flush" not in report
+
+
+def test_a_message_keeps_the_description_of_its_sender():
+    with scripted(DESIGNS["forwarded-write"].build()) as cluster:
+        cluster.elect("1", "123")
+        cluster.settle("123")
+        cluster.ask("timeout", "3")
+        cluster.waiting.clear()
+        cluster.ask("propose", "3", value="a")
+        cluster.pass_on("3", "1")
+        assert (cluster.values("1"), cluster.violation) == (["a"], None)
+
+
+@pytest.mark.parametrize(("library", "group"), [(ForwardsReads, "12"), (ReadsFromAQuorum, "23")])
+def test_a_read_may_be_confirmed_without_heartbeats(library, group):
+    with scripted(Design(library, ReadAdapter).build()) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123", "a")
+        cluster.ask("timeout", "3")
+        cluster.waiting.clear()
+        cluster.ask("read", "2")
+        cluster.settle(group)
+        assert any(step.answers for step in cluster.steps)
+        assert (cluster.validator.deviations, cluster.violation) == ({}, None)
+
+
+def test_a_changed_message_is_reported_with_the_field_and_both_values():
+    sent = Other(sender="1", to="2", term=1, id=7)
+    assert describe_difference(replace(sent, term=2), sent) == 'its "term" is 2, but was 1 when it was sent'
+    assert not describe_difference(replace(sent, id=None), sent)
+
+
+def test_an_observed_vote_lasts_for_its_term():
+    vote = ObservedVote()
+    vote.record(2, "1")
+    assert [vote.in_term(term) for term in (2, 3)] == ["1", None]
+
+
+class TrustsAnEqualWrite:
+    """Acknowledges a log that has been written, although later writes will delete and then restore it."""
+
+    def is_durable(self, written_log):
+        return written_log == self.log
+
+
+def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
+    with scripted(DESIGNS["async-log"].build(TrustsAnEqualWrite), servers="12345", pending_writes=True) as cluster:
+        # Server 2 gets entry a, then b in its place, then a again.
+        for leader, voters, value in (("1", "134", "a"), ("5", "345", "b"), ("1", "134", None)):
+            cluster.waiting.clear()
+            cluster.reboot(leader)
+            cluster.elect(leader, voters)
+            if value:
+                cluster.ask("propose", leader, value=value)
+                cluster.execute_at("complete", leader)
+            cluster.exchange(leader, "2")
+            cluster.pass_on(leader, "2")
+        cluster.execute_at("complete", "2")
+        cluster.execute_at("complete", "2")
+        cluster.reboot("2")
+        causes = causes_of(cluster.violation.rule, story_of(cluster, len(cluster.executed)))
+    assert [cause.deviation.guard for cause in causes] == ["overwrite-a-promise"]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("name", "bounds"),
+    [
+        ("resume", Bounds(servers=2, terms=1, writes=0, crashes=1)),
+        ("park", Bounds(servers=2, terms=2, writes=0, heartbeats=2)),
+        ("term-1", Bounds(servers=2, terms=1, writes=1)),
+        ("term-1", Bounds(servers=1, terms=1, writes=1)),
+    ],
+)
+def test_an_exploration_accepts(name, bounds):
+    assert check_adapter(DESIGNS[name].build(), bounds)

@@ -1,0 +1,49 @@
+"""Each design is accepted without a baseline, and rejected once a safety bug or a liveness bug is planted in it."""
+
+import pytest
+
+from raftproof import judge_adapter
+from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.kit import Cluster
+from tests.checker.judging.adapter.adapters import random_run
+from tests.checker.judging.adapter.designs.catalogue import DESIGNS
+from tests.support.marks import thorough_except
+from tests.support.seeds import SEED_OFFSET, discover
+
+EFFORT = 0.003
+
+EFFORT_FOR_BUGS = 0.03
+"""Rarely used up, because the search ends at the first violation."""
+
+
+def assert_rejected(server: type, kind: str) -> None:
+    discover(
+        lambda seed: judge_adapter(server, only=["random"], effort=EFFORT_FOR_BUGS, seed=seed, fail_fast=True),
+        lambda judgement: judgement.verdict == "reject" and judgement.findings[0].kind == kind,
+    )
+
+
+@pytest.mark.parametrize("name", DESIGNS)
+def test_a_random_run_follows_the_specification(name):
+    run = random_run(Cluster(name, DESIGNS[name].build()), ClusterSetup(seed=SEED_OFFSET).resized(3), 300)
+    assert (run.violation, run.validator.deviations) == (None, {})
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", DESIGNS)
+def test_a_design_is_accepted(name):
+    judgement = judge_adapter(DESIGNS[name].build(), effort=EFFORT, seed=SEED_OFFSET)
+    assert judgement.verdict == "accept", str(judgement)
+
+
+@pytest.mark.parametrize("name", thorough_except(DESIGNS, "truncate"))
+def test_a_safety_bug_is_rejected(name):
+    design = DESIGNS[name]
+    assert_rejected(design.build(design.safety_bug), "safety")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", DESIGNS)
+def test_a_liveness_bug_is_rejected(name):
+    design = DESIGNS[name]
+    assert_rejected(design.build(design.liveness_bug), "standstill")

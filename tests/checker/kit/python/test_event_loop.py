@@ -1,0 +1,344 @@
+"""The Python kit derives its requests from the timers of any design, and supports every feature on its event loop.
+
+tests/checker/kit/test_event_loops.py compares the kits of all languages.
+"""
+
+import asyncio
+import random
+import runpy
+import time
+from collections.abc import Callable
+from datetime import datetime
+from functools import partial
+from time import monotonic
+from typing import Any
+
+import pytest
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft as Core
+from raftproof.checking.raft import MUTANTS
+from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
+from raftproof.judging.adapter.reference import ReferenceServer
+from raftproof.kit import Cluster, EventLoopServer, LibraryTiming
+from raftproof.kit.projects import TEMPLATES
+from tests.checker.judging.adapter.adapters import is_rejected, sampled
+from tests.support.seeds import discover
+
+TEMPLATE = TEMPLATES / "python_event_loop"
+Raft = runpy.run_path(str(TEMPLATE / "raft.py"))["Raft"]
+
+
+@pytest.fixture
+def cluster_of(monkeypatch: pytest.MonkeyPatch) -> Callable[..., Cluster]:
+    """Return a function that puts another library, and other attributes, into the template's adapter."""
+    monkeypatch.syspath_prepend(TEMPLATE)
+
+    def cluster_of(library: type = Raft, **attributes: Any) -> Cluster:
+        adapter = runpy.run_path(str(TEMPLATE / "adapter.py"))["Adapter"]
+
+        def start(self: Any) -> None:
+            call = partial(self.call, timeout=library.__dict__.get("call_timeout", 0.1))
+            self.raft = library(self.host.name, self.peers, self.disk, self.save, call, self.host.batch or 64)
+
+        def propose(self: Any, value: str) -> None:
+            self.raft.propose(value) if self.raft.role == "leader" else self.host.refuse(value)
+
+        return Cluster("", type("Changed", (adapter,), {"start": start, "propose": propose, **attributes}))
+
+    return cluster_of
+
+
+class PollsItsDeadline(Raft):
+    clock = staticmethod(lambda: monotonic())
+
+    def reset_election_timer(self) -> None:
+        if not hasattr(self, "deadline"):
+            self.poller = asyncio.create_task(self.poll())
+        self.deadline = self.clock() + random.uniform(0.15, 0.3)
+
+    async def poll(self) -> None:
+        while True:
+            await asyncio.sleep(0.01)
+            if self.clock() > self.deadline:
+                self.campaign()
+
+
+class ReadsTheDate(PollsItsDeadline):
+    clock = staticmethod(lambda: datetime.now().timestamp())
+
+
+class ChecksAFlag(Raft):
+    """Its timer is never reset, so its real timeout is between one and two periods."""
+
+    def reset_election_timer(self) -> None:
+        if not hasattr(self, "has_heard"):
+            self.checker = asyncio.create_task(self.check())
+        self.has_heard = True
+
+    async def check(self) -> None:
+        while True:
+            self.has_heard = False
+            await asyncio.sleep(random.uniform(0.15, 0.3))
+            if not self.has_heard:
+                self.campaign()
+
+
+class HasALoopForEachPeer(Raft):
+    """It has its own timeout for calls, and sends nothing to a peer while it waits."""
+
+    call_timeout = 5
+
+    def heartbeat(self) -> None:
+        self.for_each_peer(partial(self.keep_replicating, self.term))
+
+    async def keep_replicating(self, term: int, peer: str) -> None:
+        while (self.role, self.term) == ("leader", term):
+            try:
+                await asyncio.wait_for(self.replicate(peer), 0.04)
+            except TimeoutError:
+                continue
+            await asyncio.sleep(random.uniform(0.03, 0.05))
+
+
+class SleepsForItsDisk(Raft):
+    async def handle(self, sender: str, request: Any) -> Any:
+        await asyncio.sleep(0.004)
+        reply = super().handle(sender, request)
+        await asyncio.to_thread(time.time)
+        return reply
+
+
+class RetriesItsVoteRequests(Raft):
+    async def request_vote(self, peer: str) -> None:
+        term = self.term
+        for _ in range(2):
+            if (self.role, self.term) == ("candidate", term) and peer not in self.votes:
+                await super().request_vote(peer)
+
+
+class BeatsSlowly(Raft):
+    def heartbeat(self) -> None:
+        if self.role == "leader":
+            self.set_timer("heartbeat", asyncio.get_running_loop().call_later(0.1, self.heartbeat))
+            self.for_each_peer(self.replicate)
+
+
+class GathersItsVotes(Raft):
+    """`gather` reads the exception of a failed call only when the last call has ended."""
+
+    def for_each_peer(self, work: Any) -> None:
+        self.gathered = asyncio.gather(*map(work, self.peers), return_exceptions=True)
+
+    async def request_vote(self, peer: str) -> None:
+        await asyncio.wait_for(super().request_vote(peer), 0.08)
+
+
+DESIGNS = [
+    GathersItsVotes,
+    RetriesItsVoteRequests,
+    BeatsSlowly,
+    PollsItsDeadline,
+    ReadsTheDate,
+    ChecksAFlag,
+    HasALoopForEachPeer,
+    SleepsForItsDisk,
+]
+
+
+def failed_questions(judgement: AdapterJudgement) -> list[str]:
+    return [f"{each.name}: {each.reason}" for each in judgement.questions if each.answer in ("no", "not_asked")]
+
+
+@pytest.mark.parametrize("library", DESIGNS)
+def test_a_design_passes_the_self_check(library: type, cluster_of: Callable[..., Cluster]) -> None:
+    judgement = judge_adapter(cluster_of(library), only=["self-check"])
+    assert failed_questions(judgement) == []
+    assert "tick" in judgement.capabilities.can
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("library", DESIGNS)
+def test_a_design_gives_no_false_alarm(library: type, cluster_of: Callable[..., Cluster]) -> None:
+    judgement = judge_adapter(cluster_of(library), effort=0.04, workers=1)
+    assert judgement.is_accepted, str(judgement)
+
+
+def test_stated_timers_are_checked(cluster_of: Callable[..., Cluster]) -> None:
+    judgement = judge_adapter(cluster_of(timing=LibraryTiming(0.05, 0.6, 0.9)), only=["self-check"])
+    assert "a follower campaigns only" in failed_questions(judgement)[0]
+
+
+def test_the_report_says_why_there_are_no_ticks(cluster_of: Callable[..., Cluster]) -> None:
+    judgement = judge_adapter(cluster_of(timing=LibraryTiming(0.15, 0.15, 0.3)), only=["self-check"])
+    assert any(reason.startswith('the capability "tick": the kit could not') for reason in judgement.left_out)
+
+
+def test_a_call_that_the_library_gives_up_is_named(cluster_of: Callable[..., Cluster]) -> None:
+    cluster = ScriptedCluster(cluster_of(HasALoopForEachPeer), "123")
+    cluster.elect("1", "123")
+    cluster.ask("heartbeat", "1")
+    assert [step.failed_call.to for step in cluster.executed[-1].steps] == ["2", "3"]
+
+
+@pytest.mark.parametrize("forgotten", ["3", None])
+def test_a_follower_that_has_answered_is_owed_heartbeats(
+    forgotten: str | None, cluster_of: Callable[..., Cluster]
+) -> None:
+    class Forgetful(HasALoopForEachPeer):
+        async def replicate(self, peer: str) -> None:
+            if peer != forgotten or self.commit == 0:
+                await super().replicate(peer)
+
+    cluster = ScriptedCluster(cluster_of(Forgetful, timing=LibraryTiming(0.05, 0.15, 0.3)), "123")
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123", "a")
+    for _ in range(8):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("123")
+    neglected = {neglect.peer for neglect in cluster.duties.neglects if neglect.duty.name == "send-heartbeats"}
+    assert neglected == {forgotten} - {None}
+
+
+def test_reads_can_be_limited_to_runs_with_ticks() -> None:
+    class HasALease(CoreOnALoop):
+        def start(self) -> None:
+            self.unsupported = {} if self.host.ticks else {"read": "a lease needs ticks"}
+            super().start()
+
+    judgement = sampled(Cluster("", partial(HasALease, Core)), 2_000, only=["self-check", "ticks"])
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.statistics["reads answered"]
+
+
+def test_a_crash_runs_no_clean_up(cluster_of: Callable[..., Cluster]) -> None:
+    class ErasesItsDisk(Raft):
+        async def request_vote(self, peer: str) -> None:
+            try:
+                await super().request_vote(peer)
+            finally:
+                self.write({"term": 0, "vote": None, "log": []})
+
+    cluster = ScriptedCluster(cluster_of(ErasesItsDisk, timing=LibraryTiming(0.05, 0.15, 0.3)), "123")
+    cluster.ask("timeout", "1")
+    cluster.reboot("1")
+    assert cluster.states["1"].term == 1
+
+
+def errors_of_two_campaigns(cluster: Cluster) -> list[str]:
+    """Return the types of the exceptions of a candidate whose calls time out, each in its own step."""
+    cluster.ask({"do": "begin", "servers": ["1", "2", "3"]})
+    responses = [cluster.ask({"do": "timeout", "server": "1"}) for _ in range(2)]
+    return [response["error"].partition(":")[0] for response in responses if "error" in response]
+
+
+def test_a_gathered_timeout_is_no_failure(cluster_of: Callable[..., Cluster]) -> None:
+    assert errors_of_two_campaigns(cluster_of(GathersItsVotes, timing=LibraryTiming(0.05, 0.15, 0.3))) == []
+
+
+@pytest.mark.parametrize(("error", "reported"), [(AssertionError, ["AssertionError"] * 2), (OSError, [])])
+def test_a_kept_task_fails_only_with_a_fatal_exception(
+    error: type[Exception], reported: list[str], cluster_of: Callable[..., Cluster]
+) -> None:
+    class KeepsItsTasks(Raft):
+        def for_each_peer(self, work: Any) -> None:
+            self.tasks.add(asyncio.create_task(work("2")))
+
+        async def request_vote(self, peer: str) -> None:
+            raise error
+
+    assert errors_of_two_campaigns(cluster_of(KeepsItsTasks, timing=LibraryTiming(0.05, 0.15, 0.3))) == reported
+
+
+@pytest.mark.parametrize("library", [Raft, HasALoopForEachPeer])
+def test_the_calls_of_a_heartbeat_take_no_time(library: type, cluster_of: Callable[..., Cluster]) -> None:
+    latencies = []
+
+    class MeasuresItsCalls(library):
+        call_timeout = 1
+
+        async def replicate(self, peer: str) -> None:
+            start = monotonic()
+            await super().replicate(peer)
+            latencies.append(monotonic() - start)
+
+    cluster = ScriptedCluster(cluster_of(MeasuresItsCalls, timing=LibraryTiming(0.05, 0.15, 0.3)), "123")
+    cluster.elect("1", "123")
+    cluster.settle("123")
+    latencies.clear()
+    for _ in range(4):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("123")
+    assert latencies == [0] * 8
+
+
+def test_code_outside_a_server_keeps_the_real_time(cluster_of: Callable[..., Cluster]) -> None:
+    ScriptedCluster(cluster_of(timing=LibraryTiming(0.05, 0.15, 0.3)), "123")
+    assert time.time() == pytest.approx(time.clock_gettime(time.CLOCK_REALTIME), abs=600)
+    assert type(datetime.now()) is datetime
+
+
+class CoreOnALoop(ReferenceServer, EventLoopServer):
+    """Our core with timers on asyncio. It has snapshots, reads, transfers and membership changes."""
+
+    can = ("crash_after", "batch", "learners")
+
+    def start(self) -> None:
+        super().start()
+        self.timers, self.election = None, None
+        self.reset_election()
+        self.beat()
+
+    def reset_election(self) -> None:
+        if self.election:
+            self.election.cancel()
+        self.election = self.loop.call_later(random.uniform(0.15, 0.3), self.campaign)
+
+    def campaign(self) -> None:
+        self.reset_election()
+        self.timeout()
+
+    def beat(self) -> None:
+        self.loop.call_later(0.05, self.beat)
+        self.heartbeat()
+
+    def _execute(self, outputs: Any) -> None:
+        if any(isinstance(output, core.ResetElectionTimer) for output in outputs):
+            self.reset_election()
+        super()._execute(outputs)
+
+    async def read(self, name: str) -> None:
+        await asyncio.sleep(0)
+        super().read(name)
+
+    def promises(self) -> list[str]:
+        return []
+
+    @property
+    def check_quorum(self) -> Any:
+        raise AttributeError
+
+
+def test_snapshots_reads_and_changes_work_on_the_loop() -> None:
+    judgement = sampled(Cluster("", partial(CoreOnALoop, Core)), 4_000)
+    assert judgement.is_accepted, str(judgement)
+    assert all(judgement.statistics[name] for name in ("snapshots installed", "reads answered", "membership changes"))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", ["read-without-confirming", "change-before-own-commit"])
+def test_bugs_of_other_features_are_found_on_the_loop(name: str) -> None:
+    cluster = Cluster("", partial(CoreOnALoop, MUTANTS[name].variant))
+    discover(lambda seed: judge_adapter(cluster, effort=0.1, seed=seed, fail_fast=True), is_rejected, of=3)
+
+
+def test_a_tick_delays_a_call_by_at_most_half_a_heartbeat_interval(cluster_of: Callable[..., Cluster]) -> None:
+    clock = ScriptedCluster(cluster_of(timing=LibraryTiming(0.05, 0.5, 1.0))).clock
+    assert (clock.heartbeat_ticks, clock.min_election_ticks) == (2, 20)
+
+
+def test_a_cancellation_that_escapes_is_a_failure_and_does_not_end_the_adapter() -> None:
+    def new_server(_: object) -> None:
+        raise asyncio.CancelledError
+
+    assert "CancelledError" in Cluster("cancelled", new_server).ask({"do": "begin", "servers": ["1"]})["error"]

@@ -1,0 +1,77 @@
+"""The kits for Go and Rust give a tape the same events as the interpreter in Python, and their search finds bugs."""
+
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import get_args
+
+import pytest
+from hypothesis import given, settings
+
+from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.protocol import EventKind
+from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
+from raftproof.judging.adapter.tapes.kits import KitPlayer
+from raftproof.judging.adapter.tapes.operations import Tape
+from tests.checker.judging.adapter.tapes.support import tapes
+from tests.checker.kit.test_templates import built_without
+from tests.support.toolchains import adapter
+
+pytestmark = pytest.mark.thorough
+
+ETCD = "-step-down-on-removal -check-quorum -async-writes -hold-vote-requests -refuse-early-reads -drop-repeated-reads"
+
+ADAPTERS = {
+    "go": [("etcd_raft", *ETCD.split()), ("templates/go",)],
+    "rust": [("raft_rs", "--check-quorum", "--workarounds", "--async-ready"), ("templates/rust",)],
+}
+"""Together, the adapters of each language have every capability."""
+
+
+def compare_events(command: Sequence[str], seen: set[str]) -> None:
+    with closing(AdapterProcess(command)) as process:
+        capabilities = capabilities_of(process)
+
+        @settings(max_examples=500)
+        @given(tapes(capabilities.can, capabilities.options))
+        def compare(tape: Tape) -> None:
+            [played] = KitPlayer(process).play([tape], with_events=True)
+            cluster = AdapterCluster(process, tape.setup, "nothing")
+            TapeInterpreter(cluster).play(tape)
+            assert list(played.events) == cluster.events[: len(played.events) if played.suspicion else None]
+            seen.update(event.do for event in played.events)
+            seen.update("crash_after" for event in played.events if event.crash_after is not None)
+            seen.update("hears_leader" for event in played.events if event.hears_leader)
+
+        compare()
+
+
+@pytest.mark.parametrize("language", ADAPTERS)
+def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
+    seen: set[str] = set()
+    for name, *options in ADAPTERS[language]:
+        compare_events(adapter(name, *options), seen)
+    # Only the kits for event loops have remote calls, and they do not play tapes.
+    assert seen == {*get_args(EventKind), "crash_after", "hears_leader"} - {"unreachable"}
+
+
+@pytest.mark.parametrize(
+    ("code", "rule"),
+    [
+        (" && r.termAt(index) == r.Term", "Leader Completeness"),
+        ("r.next[id] = r.match[id] + 1", "Liveness Under Synchrony"),
+    ],
+)
+def test_the_oracle_confirms_what_a_kit_suspects(tmp_path: Path, code: str, rule: str) -> None:
+    judgement = judge_adapter([built_without(tmp_path, "go", code)], only=["random"], effort=0.05, workers=1)
+    assert judgement.played.confirmed > 0 == judgement.played.dismissed
+    assert rule in {found.violation.rule for finding in judgement.findings for found in finding.reproductions}
+
+
+def test_the_findings_are_the_same_with_any_number_of_workers(tmp_path: Path) -> None:
+    buggy = [built_without(tmp_path, "go", " && r.termAt(index) == r.Term")]
+    alone, together = (judge_adapter(buggy, only=["random"], effort=0.05, workers=workers) for workers in (1, 2))
+    assert (alone.findings, alone.played, alone.corpus) == (together.findings, together.played, together.corpus)
