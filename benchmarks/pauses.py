@@ -18,9 +18,9 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import CheckQuorum
+from raftimpl.etcd.server.process import Build
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node.limits import Timing
-from raftimpl.server.process import Build
-from raftimpl.store.requests import Put
 from raftimpl.timers import Timers, TimerState
 from raftproof.checking.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
 from raftproof.cli.options import parse_directed_cut

@@ -1,8 +1,12 @@
 """The implementation of Raft: a pure core (`Raft.step`), a library, and a key-value server.
 
-`core` implements the protocol. `node` is the library, which connects the core to a disk, a network, timers and any
-state machine. `server` uses the library to replicate the key-value `store`. Clients reach the server through the API in
-`etcd`, which runs on top of `http2`.
+Read the packages in this order:
+
+- `core` implements the protocol, and `timers` decides when its timeouts occur. Both are pure.
+- `node` is the library, which connects the core to a disk, a network, a clock and any state machine.
+- `etcd` is the server, which uses the library to replicate a key-value store with etcd's API.
+
+`common` contains the encodings, logging and network code that `node` and `etcd` share.
 """
 
 from typing import TYPE_CHECKING, Any

@@ -2,8 +2,7 @@
 
 import msgspec
 
-from raftimpl.node.records import Batch
-from raftimpl.store.requests import (
+from raftimpl.etcd.store.requests import (
     Compaction,
     Compare,
     CompareResult,
@@ -19,6 +18,7 @@ from raftimpl.store.requests import (
     SortTarget,
     Txn,
 )
+from raftimpl.node.records import Batch
 from tests.impl.node.replicas import encode_batch, from_snapshot, new_replica
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz

@@ -1,7 +1,7 @@
 """Files that `serve --config-file` reads."""
 
+from raftimpl.etcd.server.config.options import configuration_of, options_in, options_of
 from raftimpl.node.errors import ConfigurationError
-from raftimpl.server.config.options import configuration_of, options_in, options_of
 from tests.support.fuzzing import fuzz
 
 SAMPLES = (

@@ -15,7 +15,7 @@ import pytest
 import structlog
 import typer
 
-from raftimpl import logs
+from raftimpl.common import logs
 from raftimpl.node.configuration import Url, initial_members
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.files import Files

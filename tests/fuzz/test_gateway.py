@@ -3,12 +3,12 @@
 import asyncio
 from typing import Any
 
+from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.wire.gateway import text_of
 from raftimpl.etcd.wire.http_server import HttpConnection, HttpRequest, HttpResponse
 from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json
-from raftimpl.http2.budgets import SharedBudgets
-from raftimpl.store.errors import RequestError
 from tests.support.fuzzing import fuzz
 
 MESSAGES = {

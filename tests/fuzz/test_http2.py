@@ -3,16 +3,16 @@
 import asyncio
 
 from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.http2 import budgets
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.budgets import BudgetExceededError
+from raftimpl.etcd.http2.frames import Setting, frame, settings, window_update
+from raftimpl.etcd.http2.headers import HeaderDecoder, HeaderError
+from raftimpl.etcd.http2.transport import Http2Connection
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import ApiMethod, CallKind
+from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.wire.grpc_calls import MessageReader
-from raftimpl.http2 import budgets
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.budgets import BudgetExceededError
-from raftimpl.http2.frames import Setting, frame, settings, window_update
-from raftimpl.http2.headers import HeaderDecoder, HeaderError
-from raftimpl.http2.transport import Http2Connection
-from raftimpl.store.errors import RequestError
 from tests.impl.etcd.local_backend import LocalBackend
 from tests.impl.etcd.wire.test_client_port import GET, START, FakeTransport, call, request
 from tests.support.fuzzing import fuzz

@@ -11,7 +11,7 @@ import structlog
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import (
     AppendEntries,
     AppendEntriesResponse,
@@ -27,6 +27,8 @@ from raftimpl.core.types import (
     Snapshot,
     TimeoutNow,
 )
+from raftimpl.etcd.store.machine import StoreMachine
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node.limits import Timing
 from raftimpl.node.records import Batch, Member
 from raftimpl.node.replica import Replica
@@ -34,8 +36,6 @@ from raftimpl.node.storage.data_dir import Members
 from raftimpl.node.transport.dialer import Dialer
 from raftimpl.node.transport.protocol import VERSION, ClockedMessage, EpochProof, Handshake, decode_message
 from raftimpl.node.transport.tcp import TcpTransport
-from raftimpl.store.machine import StoreMachine
-from raftimpl.store.requests import Put
 from tests.conftest import cases
 from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
 from tests.impl.node.replicas import encode_batch, new_replica

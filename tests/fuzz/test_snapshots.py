@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from raftimpl.core.types import MalformedInputError
+from raftimpl.etcd.store.requests import Compaction, DeleteRange, LeaseGrant, Put, Range, RangeResponse, Txn
+from raftimpl.etcd.store.snapshots import LENGTH_BYTES
 from raftimpl.node.records import Batch
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.snapshots import snapshot_name
-from raftimpl.store.requests import Compaction, DeleteRange, LeaseGrant, Put, Range, RangeResponse, Txn
-from raftimpl.store.snapshots import LENGTH_BYTES
 from tests.impl.node.replicas import encode_batch, from_snapshot, load_replica, new_replica
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz

@@ -36,10 +36,10 @@ STANDARD_LIBRARY_OF_THE_SPECIFICATION = {
 PURE = ["raftspec", "raftimpl"]
 """Packages without clock, randomness, I/O, logging and globals."""
 
-AROUND_THE_CORE = [f"raftimpl.{name}" for name in ("store", "node", "server", "net", "logs", "http2", "etcd")]
+AROUND_THE_CORE = [f"raftimpl.{name}" for name in ("node", "etcd", "common.net", "common.logs")]
 """What makes a server of the core; the core knows nothing of them."""
 
-DETERMINISTIC = "raftimpl.store"
+DETERMINISTIC = "raftimpl.etcd.store"
 """Changes in place, but by what it is asked alone."""
 
 FORMULAS = {"raftspec.logic.language"}
@@ -206,7 +206,7 @@ def test_directories_are_small() -> None:
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
     code = (
-        "import sys; import raftproof.cli.serve.command, raftimpl.server.process;"
+        "import sys; import raftproof.cli.serve.command, raftimpl.etcd.server.process;"
         "print(*sorted({'llvmlite', 'networkx', 'numba', 'numpy', 'z3'} & sys.modules.keys()))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.net.tls import TlsFiles
+from raftimpl.common.net.tls import TlsFiles
 
 DAY_S = 24 * 3600
 

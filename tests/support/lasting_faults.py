@@ -11,9 +11,9 @@ from unittest.mock import patch
 
 from structlog.testing import capture_logs
 
+from raftimpl.etcd.server.process import Build
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node.limits import Timing
-from raftimpl.server.process import Build
-from raftimpl.store.requests import Put
 from raftproof.checking.raft.liveness.faults import RegularPause
 from raftproof.checking.raft.liveness.forecast import HORIZON_TIMEOUTS, FaultScenario
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS

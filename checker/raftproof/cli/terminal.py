@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from typing import Any, TextIO
 
-from raftimpl.escapes import escape_unprintable
+from raftimpl.common.escapes import escape_unprintable
 
 
 class EscapingStream:

@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.etcd.server.config.options import ServerOptions
+from raftimpl.etcd.server.process import EXIT_UNUSABLE
 from raftimpl.node.configuration import id_of
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import IDENTITY, REMOVED, Owner
 from raftimpl.node.storage.files import Files, open_for_owner
-from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.process import EXIT_UNUSABLE
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_directory, temporary_directory
 from raftproof.common.imports import interpreter_command

@@ -1,4 +1,7 @@
-"""etcd's v3 API, served from a `backend` that is either a cluster node or a standalone store. Read `api` first.
+"""The key-value server with etcd's v3 API. Read `server.process` first, which puts the parts together.
+
+`store` is the deterministic state machine, and `server` replicates it with a node. `api` serves it to clients, from a
+`backend` that is either such a node or a standalone store. gRPC runs on top of `http2`.
 
 A request arrives in `wire`, as gRPC or as JSON. Both protocols call the same `service.ApiMethod`, whose handler is in
 `services` or `watch`. The handler converts the message (`conversion`) and calls the backend. All of this runs on the

@@ -9,7 +9,13 @@ from http import HTTPStatus
 from prometheus_client import generate_latest
 
 from raftimpl import __version__
+from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.listener import Address
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.http2.headers import Headers
+from raftimpl.etcd.http2.protocol import Stream
+from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
 from raftimpl.etcd.probes import PROBES, health_methods, probe
 from raftimpl.etcd.proto import election_pb2, lock_pb2
@@ -18,6 +24,7 @@ from raftimpl.etcd.services.concurrency import ElectionService, LockService
 from raftimpl.etcd.services.kv import KVService
 from raftimpl.etcd.services.lease import LeaseService
 from raftimpl.etcd.services.maintenance import ETCD_VERSION, AuthService, ClusterService, MaintenanceService
+from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.browsers import ALLOW_ALL, BrowserGuard, BrowserPolicy, host_of, is_ip_address
@@ -25,13 +32,6 @@ from raftimpl.etcd.wire.connections import Connections
 from raftimpl.etcd.wire.gateway import JSON, Gateway
 from raftimpl.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
 from raftimpl.etcd.wire.http_server import Http2PageHandler, HttpRequest, HttpResponse, plain
-from raftimpl.http2.headers import Headers
-from raftimpl.http2.protocol import Stream
-from raftimpl.http2.transport import Http2Connection, StreamHandler
-from raftimpl.net.expiry import ExpiryMonitor
-from raftimpl.net.listener import Address
-from raftimpl.net.tls import TlsFiles
-from raftimpl.store.errors import RequestError
 
 STOP_CHECK_S = 0.01
 """Time between checks whether all calls have ended."""

@@ -6,10 +6,10 @@ from typing import NamedTuple, Protocol
 
 from prometheus_client import Histogram
 
-from raftimpl.net.certificates import Certificate
+from raftimpl.common.net.certificates import Certificate
+from raftimpl.etcd.store.requests import Response, Write
+from raftimpl.etcd.store.store import Store
 from raftimpl.node.records import Member
-from raftimpl.store.requests import Response, Write
-from raftimpl.store.store import Store
 
 
 class Measurements(NamedTuple):

@@ -6,12 +6,12 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import asdict
 
+from raftimpl.common.steps import Steps
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import MAX_NESTED_TXNS, nested_too_deep
-from raftimpl.steps import Steps
-from raftimpl.store import errors
-from raftimpl.store import requests as store
+from raftimpl.etcd.store import errors
+from raftimpl.etcd.store import requests as store
 
 # Requests
 

@@ -13,8 +13,8 @@ from math import inf
 from typing import TypeVar
 from weakref import WeakKeyDictionary
 
-from raftimpl.http2.budgets import SMALL_RESPONSE_BYTES, SharedBudgets, Turns
-from raftimpl.http2.transport import Http2Connection
+from raftimpl.etcd.http2.budgets import SMALL_RESPONSE_BYTES, SharedBudgets, Turns
+from raftimpl.etcd.http2.transport import Http2Connection
 
 Result = TypeVar("Result")
 

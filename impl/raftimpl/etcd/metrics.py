@@ -14,14 +14,14 @@ from prometheus_client import ProcessCollector
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.log_queue import count_lost_lines
+from raftimpl.common.net.metrics import expiry_metric
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.service import ApiMethod, CallKind
 from raftimpl.etcd.services.maintenance import ETCD_VERSION
 from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.connections import Connections
-from raftimpl.net.expiry import ExpiryMonitor
-from raftimpl.net.log_queue import count_lost_lines
-from raftimpl.net.metrics import expiry_metric
 
 METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 

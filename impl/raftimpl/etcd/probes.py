@@ -9,9 +9,9 @@ from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.service import ApiMethod, CallKind
+from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import written
-from raftimpl.store.errors import Code, RequestError
 
 READ_TIMEOUT_S = 1.0
 """Time in which a healthy server can confirm a read."""

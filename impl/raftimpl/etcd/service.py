@@ -14,8 +14,8 @@ from google.protobuf.message import Message
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.store import errors
-from raftimpl.store.errors import Code, RequestError
+from raftimpl.etcd.store import errors
+from raftimpl.etcd.store.errors import Code, RequestError
 
 MAX_NESTED_TXNS = 49
 """Maximum nesting of transactions. Protobuf decodes 100 levels of a response, where each transaction takes two."""

@@ -15,7 +15,7 @@ The names in `__all__` are public. The modules form layers, and each layer impor
     checksums, machine, records, errors, limits
 """
 
-from raftimpl.net.tls import TlsFiles
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.node.api import Leadership, Node
 from raftimpl.node.backups import restore_backup
 from raftimpl.node.blocking import BlockingNode

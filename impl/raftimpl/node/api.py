@@ -9,11 +9,11 @@ from typing import Any, Generic, NamedTuple, Self, TypeVar, overload
 
 from msgspec.structs import replace
 
+from raftimpl.common.logs import logger
+from raftimpl.common.net.listener import Listener
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import JointChange
-from raftimpl.logs import logger
-from raftimpl.net.listener import Listener
-from raftimpl.net.tls import TlsFiles
 from raftimpl.node import bootstrap, membership
 from raftimpl.node.backups import back_up
 from raftimpl.node.changes import MemberChanges, valid_urls

@@ -11,9 +11,10 @@ from contextlib import closing, suppress
 from itertools import chain
 from pathlib import Path
 
+from raftimpl.common.logs import logger
+from raftimpl.common.net.threads import to_thread
+from raftimpl.common.steps import Steps, split
 from raftimpl.core.types import MalformedInputError
-from raftimpl.logs import logger
-from raftimpl.net.threads import to_thread
 from raftimpl.node.bootstrap import peer_urls
 from raftimpl.node.configuration import initial_members
 from raftimpl.node.driver.driver import Driver
@@ -24,7 +25,6 @@ from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
 from raftimpl.node.storage.new_directory import restore_directory
 from raftimpl.node.storage.snapshots import SYNC_BYTES
-from raftimpl.steps import Steps, split
 
 FORMAT = b"raftimpl backup 1\n"
 

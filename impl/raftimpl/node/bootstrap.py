@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
+from raftimpl.common.logs import logger
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.core.types import Configuration, Log, Persist, Snapshot
-from raftimpl.logs import logger
-from raftimpl.net.tls import TlsFiles
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.disk_machine import MachineThread, OnDisk
 from raftimpl.node.driver.snapshotter import replica_from_disk

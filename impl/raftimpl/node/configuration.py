@@ -9,8 +9,8 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.core.raft import MAX_SERVERS
-from raftimpl.net.tls import TlsFiles
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import Member

@@ -12,9 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
+from raftimpl.common.steps import Steps, split
 from raftimpl.node.errors import AlreadyAppliedError, ConfigurationError, DiskError, Reason, StateMachineError
 from raftimpl.node.machine import command_type_of, failure, name_of, require_methods
-from raftimpl.steps import Steps, split
 
 T = TypeVar("T")
 

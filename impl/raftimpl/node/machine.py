@@ -11,9 +11,9 @@ from typing import Any, NamedTuple, Protocol, TypeVar, get_type_hints, runtime_c
 import msgspec
 from msgspec import inspect as schema
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.steps import Steps
 from raftimpl.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
-from raftimpl.steps import Steps
 
 T = TypeVar("T")
 

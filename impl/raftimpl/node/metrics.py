@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from raftimpl.net.metrics import expiry_metric
+from raftimpl.common.net.metrics import expiry_metric
 from raftimpl.node.status import NodeStatus
 
 

@@ -5,7 +5,7 @@ from typing import Annotated, Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from raftimpl.codec import decoder
+from raftimpl.common.codec import decoder
 
 Command = TypeVar("Command")
 

@@ -17,7 +17,8 @@ import msgspec
 from msgspec import inspect as schema
 from msgspec.structs import replace
 
-from raftimpl.codec import ENCODER, decoder
+from raftimpl.common.codec import ENCODER, decoder
+from raftimpl.common.steps import Steps, result_of, split
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.checksums import ResultChecksum
 from raftimpl.node.disk_machine import OnDisk
@@ -46,7 +47,6 @@ from raftimpl.node.records import (
     decode_member_change,
     decode_sessions,
 )
-from raftimpl.steps import Steps, result_of, split
 
 MAX_INCARNATION_INCREASE = 2**32
 """The largest increase of a server's incarnation between two batches. Other batches are ignored, because an invalid one

@@ -5,8 +5,8 @@ import math
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from raftimpl.common.net.certificates import Certificate
 from raftimpl.core.types import Role
-from raftimpl.net.certificates import Certificate
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.work_queue import running_clock
 from raftimpl.node.errors import RequestFailedError

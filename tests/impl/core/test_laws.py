@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core import types as m
 from raftimpl.core.checks import INVARIANTS, persist_first, require_invariants
 from raftimpl.core.raft import persist_change, persisted

@@ -14,13 +14,13 @@ from uuid import UUID
 import msgspec
 
 from examples.replicated_sqlite import Database
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.etcd.store import requests
+from raftimpl.etcd.store.machine import StoreMachine
+from raftimpl.etcd.store.requests import Compare, CompareResult, CompareTarget, Put, Range, Txn
 from raftimpl.node.checksums import StateHash
 from raftimpl.node.records import Batch, BatchWithIds, ComparisonPoint
 from raftimpl.node.replica import Replica
-from raftimpl.store import requests
-from raftimpl.store.machine import StoreMachine
-from raftimpl.store.requests import Compare, CompareResult, CompareTarget, Put, Range, Txn
 from tests.impl.node.simulated import Items
 
 Plain = Enum("Plain", {"NUMBER": 1, "TEXT": "text", "OTHER": (1, 2)})

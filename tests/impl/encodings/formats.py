@@ -10,9 +10,12 @@ from unittest.mock import Mock
 
 from msgspec.inspect import type_info
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import Configuration, Entry, InstallSnapshot, Persist, Snapshot
 from raftimpl.etcd.services.maintenance import snapshot_of
+from raftimpl.etcd.store import snapshots
+from raftimpl.etcd.store.machine import StoreMachine
+from raftimpl.etcd.store.requests import Write
 from raftimpl.node import records
 from raftimpl.node.backups import write_backup
 from raftimpl.node.configuration import Url, initial_members
@@ -24,9 +27,6 @@ from raftimpl.node.storage import data_dir, wal
 from raftimpl.node.storage.files import SYSTEM_CALLS, Files, SystemCalls
 from raftimpl.node.transport import protocol
 from raftimpl.node.transport.snapshot_transfer import send_snapshot
-from raftimpl.store import snapshots
-from raftimpl.store.machine import StoreMachine
-from raftimpl.store.requests import Write
 from tests.impl.encodings.checksums import RESULTS, STORE_WRITES, apply_batches
 from tests.impl.encodings.records import describe_type, encode_records, records_in, show
 from tests.impl.node.simulated import Items, StoredItems

@@ -8,7 +8,7 @@ from zlib import crc32
 import msgspec
 from msgspec import inspect as schema
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 
 
 def records_in(*modules: ModuleType) -> Iterator[type]:

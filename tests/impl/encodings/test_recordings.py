@@ -8,15 +8,15 @@ from typing import NamedTuple, get_args
 import pytest
 
 from examples.replicated_sqlite import Database
+from raftimpl.etcd.server.backups import read_backup
+from raftimpl.etcd.store import snapshots
+from raftimpl.etcd.store.requests import Range, Write
 from raftimpl.node import backups
 from raftimpl.node.checksums import CHECKSUM_FORMAT, KNOWN_EQUALITIES
 from raftimpl.node.replica import from_snapshot
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.data_dir import DataDir, recorded_members
 from raftimpl.node.transport import protocol
-from raftimpl.server.backups import read_backup
-from raftimpl.store import snapshots
-from raftimpl.store.requests import Range, Write
 from tests.conftest import ROOT
 from tests.impl.encodings import checksums, formats
 from tests.impl.encodings.records import parse

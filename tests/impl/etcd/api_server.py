@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 import grpc
 from google.protobuf.message import Message
 
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.browsers import ALLOW_ALL, BrowserPolicy
-from raftimpl.net.tls import TlsFiles
 from tests.impl.etcd.local_backend import LocalBackend
 
 RESPONSES = {

@@ -13,10 +13,10 @@ from prometheus_client import Histogram
 
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.backend import Measurements
+from raftimpl.etcd.store.errors import Code, RequestError, member_not_found, no_leader
+from raftimpl.etcd.store.requests import LeaseGrant, LeaseKeepAlive, LeaseRevoke, Response, Write
+from raftimpl.etcd.store.store import Store
 from raftimpl.node.records import Member
-from raftimpl.store.errors import Code, RequestError, member_not_found, no_leader
-from raftimpl.store.requests import LeaseGrant, LeaseKeepAlive, LeaseRevoke, Response, Write
-from raftimpl.store.store import Store
 
 MEMBER = Member(0, 0xB0B, "alone", ("http://127.0.0.1:2380",))
 

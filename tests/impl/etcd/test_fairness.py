@@ -5,7 +5,7 @@ from collections.abc import Generator
 from time import perf_counter
 
 from raftimpl.etcd.fairness import PAUSE_RATIO, SLICE_S, enqueue, in_slices, turn
-from raftimpl.http2.budgets import LONG_STEP_S
+from raftimpl.etcd.http2.budgets import LONG_STEP_S
 
 
 def work_of(slices: int, done: list[int]) -> Generator[None, None, str]:

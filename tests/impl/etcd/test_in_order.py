@@ -11,8 +11,8 @@ import pytest
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.services import lease
 from raftimpl.etcd.services.lease import in_order
-from raftimpl.store.errors import Code, no_leader
-from raftimpl.store.requests import LeaseGrant, LeaseKeepAlive, Response, Write
+from raftimpl.etcd.store.errors import Code, no_leader
+from raftimpl.etcd.store.requests import LeaseGrant, LeaseKeepAlive, Response, Write
 from tests.impl.etcd.api_server import Served, eventually, run
 
 

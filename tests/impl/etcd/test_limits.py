@@ -14,9 +14,9 @@ from raftimpl.etcd import fairness
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, MAX_NESTED_TXNS
 from raftimpl.etcd.services.kv import KVService
+from raftimpl.etcd.store.requests import Put
 from raftimpl.etcd.wire.gateway import body_of
 from raftimpl.etcd.wire.json_codec import to_json
-from raftimpl.store.requests import Put
 from tests.impl.etcd.api_server import Served, eventually, refusal, run
 
 Code = grpc.StatusCode
@@ -377,7 +377,7 @@ def test_a_connection_gets_one_list_of_leases_at_a_time(monkeypatch: pytest.Monk
 def test_a_snapshot_is_whole_and_has_its_hash_at_the_end() -> None:
     from hashlib import sha256
 
-    from tests.impl.store.helpers import from_snapshot
+    from tests.impl.etcd.store.helpers import from_snapshot
 
     async def scenario(one: Served) -> None:
         for number in range(50):

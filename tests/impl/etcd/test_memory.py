@@ -7,10 +7,10 @@ from contextlib import suppress
 
 import grpc
 
+from raftimpl.etcd.http2.protocol import Stream
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.grpc_calls import GrpcCall
 from raftimpl.etcd.wire.http_server import Http2PageHandler
-from raftimpl.http2.protocol import Stream
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.wire.test_client_port import GET, START, ends, request, talk
 

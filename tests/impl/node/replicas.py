@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.node import replica
 from raftimpl.node.driver import snapshotter
 from raftimpl.node.replica import Replica
-from raftimpl.store.machine import StoreMachine
 
 encode_batch = ENCODER.encode
 

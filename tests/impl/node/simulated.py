@@ -17,7 +17,7 @@ from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
 from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
 from raftproof.serving.torture.simulated.server import VirtualHost
 from raftproof.serving.torture.simulated.virtual_time import run
-from tests.impl.server.machines import until
+from tests.impl.etcd.server.machines import until
 
 SMALL = Limits(snapshot_entries=20, catch_up_entries=5)
 

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from raftimpl.common.net.sockets import connect_to_any
 from raftimpl.core.types import ElectionTimeout
-from raftimpl.net.sockets import connect_to_any
 from raftimpl.node import Limits
 from raftproof.serving.torture.simulated.network import NetworkedProcess
+from tests.impl.etcd.server.machines import until
 from tests.impl.node.simulated import Host, Hosts, Items, on_hosts
-from tests.impl.server.machines import until
 
 
 async def keep_pausing(host: Host, paused_s: float, running_s: float) -> None:

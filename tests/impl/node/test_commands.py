@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 import msgspec
 import pytest
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.node import StateMachineError
 from raftimpl.node.machine import CommandEncoder
 from raftimpl.node.records import Batch

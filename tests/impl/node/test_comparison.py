@@ -20,9 +20,9 @@ from raftimpl.node import DiskError, Limits, Node, Reason, RequestRefusedError
 from raftimpl.node.driver import comparison
 from raftimpl.node.metrics import NodeCollector
 from raftimpl.node.storage.files import Files
+from tests.impl.etcd.server.machines import until
 from tests.impl.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import Cluster, with_cluster
-from tests.impl.server.machines import until
 from tests.support.marks import thorough
 
 

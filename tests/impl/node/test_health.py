@@ -14,10 +14,10 @@ from structlog.testing import capture_logs
 from raftimpl.node import DiskError, OutcomeUnknownError, StopTimeoutError, Timing
 from raftimpl.node.driver.pending_requests import ProposedBatch
 from raftimpl.node.driver.shutdown import wait_closed
+from tests.impl.etcd.server.machines import until
 from tests.impl.node.simulated import Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import TIMING, Cluster, with_cluster
 from tests.impl.node.test_snapshots import block_machine
-from tests.impl.server.machines import until
 
 
 def ready(hosts: Hosts) -> str:

@@ -22,9 +22,9 @@ import pytest
 import structlog
 import uvloop
 
+from raftimpl.common.net import forks
+from raftimpl.common.net.sockets import Resolver
 from raftimpl.core.types import RequestVote
-from raftimpl.net import forks
-from raftimpl.net.sockets import Resolver
 from raftimpl.node import ConfigurationError, DiskError, Reason, RequestRefusedError, TlsFiles
 from raftimpl.node.storage.files import SystemCalls
 from raftimpl.node.transport.dialer import detect_broken_network

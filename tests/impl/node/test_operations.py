@@ -10,9 +10,9 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from examples.replicated_sqlite import Database
+from raftimpl.etcd.server.process import in_etcd_words
 from raftimpl.node import ConfigurationError, DiskError, Node, OutcomeUnknownError, restore_backup
 from raftimpl.node.metrics import NodeCollector
-from raftimpl.server.process import in_etcd_words
 from tests.conftest import ROOT
 from tests.impl.node.test_api import Add, Cluster, Superstitious, until, with_cluster
 from tests.impl.node.test_disk_machine import fill, rows

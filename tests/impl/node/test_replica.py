@@ -7,14 +7,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError
+from raftimpl.etcd.store import errors
+from raftimpl.etcd.store.requests import Put, PutResponse, Range
 from raftimpl.node.records import Batch
 from raftimpl.node.replica import Applied, Replica
-from raftimpl.store import errors
-from raftimpl.store.requests import Put, PutResponse, Range
 from tests.conftest import cases
+from tests.impl.etcd.store.helpers import snapshot_of, store_after
+from tests.impl.etcd.store.strategies import WRITES
 from tests.impl.node.replicas import encode_batch, from_snapshot, new_replica
-from tests.impl.store.helpers import snapshot_of, store_after
-from tests.impl.store.strategies import WRITES
 
 decode_batch = new_replica().decode_batch
 

@@ -15,9 +15,9 @@ from structlog.testing import capture_logs
 
 from raftimpl.node import Limits, OutcomeUnknownError, StateMachineError
 from raftimpl.node.storage.data_dir import DataDir
+from tests.impl.etcd.server.machines import until
 from tests.impl.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import Cluster, with_cluster
-from tests.impl.server.machines import until
 
 
 def log_length(host: Host) -> int:

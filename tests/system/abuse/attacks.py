@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 from google.protobuf.message import Message
 from hpack import Encoder
 
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.frames import Setting
+from raftimpl.etcd.http2.headers import encode
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.proto.lock_pb2 import LockRequest
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.frames import Setting
-from raftimpl.http2.headers import encode
 from tests.system.abuse.connections import (
     TIMEOUT_S,
     Connection,

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from raftimpl.store import errors
+from raftimpl.etcd.store import errors
 from tests.impl.etcd.api_server import Served, eventually, run, served
 
 ETCDCTL = shutil.which("etcdctl")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.net.tls import TlsFiles
+from raftimpl.common.net.tls import TlsFiles
 from tests.impl.etcd.api_server import served
 from tests.impl.etcd.wire.test_client_port import certificates
 from tests.support.marks import thorough

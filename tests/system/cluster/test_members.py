@@ -9,21 +9,21 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import RemovedError
 from raftimpl.node.limits import Limits
 from raftimpl.node.records import Member, MemberChange
 from raftimpl.node.transport.dialer import valid_urls
-from raftimpl.store.requests import Put
 from raftproof.serving.launcher import launch
 from raftproof.serving.torture.mutants import AppendsStaleChanges
 from raftproof.serving.torture.processes.ports import free_ports
 from raftproof.serving.torture.simulated.server import moved
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
+from tests.impl.etcd.server.machines import Machines, on_machines, until
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
-from tests.impl.server.machines import Machines, on_machines, until
 from tests.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running
 
 

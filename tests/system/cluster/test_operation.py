@@ -15,12 +15,12 @@ import grpc
 import pytest
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.server import process
-from raftimpl.server.compactor import Retention, compact_regularly
-from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, lookup
-from raftimpl.server.config.options import ServerConfiguration, ServerOptions
-from raftimpl.store import errors
-from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
+from raftimpl.etcd.server import process
+from raftimpl.etcd.server.compactor import Retention, compact_regularly
+from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, lookup
+from raftimpl.etcd.server.config.options import ServerConfiguration, ServerOptions
+from raftimpl.etcd.store import errors
+from raftimpl.etcd.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
 from raftproof.cli.main import main
 from raftproof.serving.launcher import launch
 from raftproof.serving.torture.processes.ports import free_ports
@@ -197,7 +197,7 @@ def test_an_alarm_survives_a_snapshot(write: Any) -> None:
 def test_automatic_compaction_keeps_the_retained_history_and_little_more(
     retention: Retention, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftimpl.server.compactor.MAX_INTERVAL_S", 30)
+    monkeypatch.setattr("raftimpl.etcd.server.compactor.MAX_INTERVAL_S", 30)
 
     @in_virtual_time
     async def scenario() -> None:

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import (
     AppendEntries,
     AppendEntriesResponse,
@@ -22,6 +22,8 @@ from raftimpl.core.types import (
     RequestVoteResponse,
     Snapshot,
 )
+from raftimpl.etcd.server.config.options import ServerOptions
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node.configuration import id_of
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.records import Batch, Member, MemberChange
@@ -30,8 +32,6 @@ from raftimpl.node.storage.snapshots import snapshot_name
 from raftimpl.node.transport.dialer import Dialer
 from raftimpl.node.transport.protocol import VERSION, Handshake, decode_answer, read_frame, write_frame
 from raftimpl.node.transport.tcp import TcpTransport
-from raftimpl.server.config.options import ServerOptions
-from raftimpl.store.requests import Put
 from tests.impl.node.replicas import encode_batch, new_replica
 from tests.impl.node.storage.directories import membership_view_of
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running

@@ -5,8 +5,8 @@ import asyncio
 from collections.abc import Sequence
 
 from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.node.records import Member
-from raftimpl.store.errors import Code, RequestError
 from tests.impl.etcd.local_backend import LocalBackend
 
 CLUSTER_ID = 0x8C1A0DA7AF25D1E6

@@ -185,7 +185,9 @@ def program_of(system: str) -> list[str]:
     """Return the command of a server of one of SYSTEMS. Skips the test where it is not available."""
     if system == "etcd":
         return [str(toolchains.etcd()), "--log-level=error"]
-    pytest.importorskip("raftimpl.server.process", reason="the extra server is not installed", exc_type=ImportError)
+    pytest.importorskip(
+        "raftimpl.etcd.server.process", reason="the extra server is not installed", exc_type=ImportError
+    )
     return [sys.executable, "-m", "raftproof", "serve", "--log-level=warn"]
 
 

@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.server.config.options import ServerOptions
-from raftimpl.store.requests import Put
-from raftimpl.store.store import Store
-from tests.impl.server.test_backups import restored, saved
-from tests.impl.store.conftest import limit_of_etcd
-from tests.impl.store.helpers import answer, ask
-from tests.impl.store.random_requests import RandomRequests
-from tests.impl.store.real_etcd import running_etcd
-from tests.impl.store.test_real_etcd import assert_equal_events, leases_of
+from raftimpl.etcd.server.config.options import ServerOptions
+from raftimpl.etcd.store.requests import Put
+from raftimpl.etcd.store.store import Store
+from tests.impl.etcd.server.test_backups import restored, saved
+from tests.impl.etcd.store.conftest import limit_of_etcd
+from tests.impl.etcd.store.helpers import answer, ask
+from tests.impl.etcd.store.random_requests import RandomRequests
+from tests.impl.etcd.store.real_etcd import running_etcd
+from tests.impl.etcd.store.test_real_etcd import assert_equal_events, leases_of
 from tests.support import toolchains
 
 __all__ = ["limit_of_etcd"]

@@ -1,7 +1,7 @@
 """`raftproof serve`: run one server of a cluster.
 
 The options are etcd's, and may also come from the environment or from a file. So typer passes them on as text, and
-`raftimpl.server.config.options` parses them and applies the defaults, whatever their source.
+`raftimpl.etcd.server.config.options` parses them and applies the defaults, whatever their source.
 """
 
 import os
@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
+from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
 from raftproof.cli.options import OptionGroup, importing_server
 from raftproof.common.errors import UsageError
 from raftproof.common.files import read_file
@@ -165,9 +165,9 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
         --initial-cluster s0=http://a:2380,s1=http://b:2380,s2=http://c:2380
     """
     with importing_server():
+        from raftimpl.etcd.server import process
+        from raftimpl.etcd.server.config.options import configuration_of, options_in, options_of
         from raftimpl.node.errors import ConfigurationError
-        from raftimpl.server import process
-        from raftimpl.server.config.options import configuration_of, options_in, options_of
 
     given = {name.replace("_", "-"): value for name, value in values.items() if value is not None}
     for option in etcd_only or ():

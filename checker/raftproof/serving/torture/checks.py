@@ -5,10 +5,10 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.requests import Range
+from raftimpl.etcd.store.store import Store
 from raftimpl.node.replica import Replica
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Range
-from raftimpl.store.store import Store
 from raftproof.common.errors import FormatError
 from raftproof.common.verdict import Conclusion
 from raftproof.judging.history import judge_history

@@ -9,8 +9,12 @@ from unittest.mock import patch
 
 from msgspec.structs import replace
 
+from raftimpl.common.steps import Steps
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
+from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.process import Build
+from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.node import Node
 from raftimpl.node.driver.applier import Applier
 from raftimpl.node.driver.driver import Driver
@@ -21,10 +25,6 @@ from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport.dialer import AppliedClusterId
 from raftimpl.node.transport.protocol import Handshake, PeerError
 from raftimpl.node.transport.tcp import TcpTransport
-from raftimpl.server.backend import NodeBackend
-from raftimpl.server.process import Build
-from raftimpl.steps import Steps
-from raftimpl.store.machine import StoreMachine
 from raftproof.checking.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.checking.raft.mutants.catalogue import suggest_by_topic
 from raftproof.checking.raft.rules import split_name, variant_named

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Any, NamedTuple
 
-from raftimpl.store import requests as store
-from raftimpl.store.requests import (
+from raftimpl.etcd.store import requests as store
+from raftimpl.etcd.store.requests import (
     Compare,
     CompareResult,
     CompareTarget,

@@ -16,7 +16,7 @@ from pathlib import Path
 from random import Random
 from typing import TypeVar
 
-from raftimpl.server.process import Build
+from raftimpl.etcd.server.process import Build
 from raftproof.checking.raft.rules import variant_options
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.judging.history.models.etcd import Changes

@@ -10,7 +10,7 @@ from heapq import merge
 
 import msgspec
 
-from raftimpl import trace
+from raftimpl.common import trace
 from raftimpl.node.driver.recorder import Line
 
 DECODER = msgspec.json.Decoder(Line)

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
-from raftimpl.store.requests import LeaseGrant, LeaseKeepAlive, LeaseRevoke, Range, Write
+from raftimpl.etcd.store.requests import LeaseGrant, LeaseKeepAlive, LeaseRevoke, Range, Write
 from raftproof.judging.history.formats.json_lines import JsonEvent, event_line
 from raftproof.serving.torture import requests
 from raftproof.serving.torture.requests import KEYS, ClientOperation

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Awaitable
 from contextlib import aclosing, nullcontext, suppress
 from typing import Any
 
+from raftimpl.common.net.failures import report_failure
 from raftimpl.etcd import conversion
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import in_slices, turn
@@ -20,10 +21,9 @@ from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import header, one_by_one
 from raftimpl.etcd.services.kv import LARGE_READ_KEYS, KVService
 from raftimpl.etcd.services.lease import LeaseService
+from raftimpl.etcd.store.errors import Code, RequestError
+from raftimpl.etcd.store.requests import Range, RangeResponse, SortOrder, SortTarget
 from raftimpl.etcd.watch.service import WatchService
-from raftimpl.net.failures import report_failure
-from raftimpl.store.errors import Code, RequestError
-from raftimpl.store.requests import Range, RangeResponse, SortOrder, SortTarget
 
 DEFAULT_TTL_S = 60
 """Time to live of the lease that a client without a lease gets, as in etcd."""

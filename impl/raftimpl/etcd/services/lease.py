@@ -9,10 +9,10 @@ from weakref import WeakKeyDictionary
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
+from raftimpl.etcd.http2.transport import Http2Connection
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import header
-from raftimpl.http2.transport import Http2Connection
-from raftimpl.store.requests import LeaseGrant, LeaseKeepAlive, LeaseResponse, LeaseRevoke, Response
+from raftimpl.etcd.store.requests import LeaseGrant, LeaseKeepAlive, LeaseResponse, LeaseRevoke, Response
 
 NO_SUCH_LEASE = -1
 """The time to live of an unknown lease."""

@@ -9,11 +9,11 @@ from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import Pace, in_slices, turn
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import header, not_supported
+from raftimpl.etcd.store import errors
+from raftimpl.etcd.store.errors import Code, RequestError
+from raftimpl.etcd.store.requests import Alarm
+from raftimpl.etcd.store.snapshots import StoreSnapshot
 from raftimpl.node.records import Member
-from raftimpl.store import errors
-from raftimpl.store.errors import Code, RequestError
-from raftimpl.store.requests import Alarm
-from raftimpl.store.snapshots import StoreSnapshot
 
 ETCD_VERSION = "3.5.36"
 """The version of etcd that this server is compatible with. Clients check it."""

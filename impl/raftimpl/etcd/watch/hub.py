@@ -5,12 +5,12 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from raftimpl.common.net.failures import report_failure
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import Pace, in_slices
+from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.requests import KeyEvent
 from raftimpl.etcd.watch.index import Watcher, WatchIndex, indexed
-from raftimpl.net.failures import report_failure
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import KeyEvent
 
 EVENTS_PER_TURN = 1000
 """Approximate number of events to read from the store before others are served."""

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import NamedTuple, Protocol
 
+from raftimpl.common.steps import Steps
 from raftimpl.etcd.fairness import Pace
+from raftimpl.etcd.store.contents import STEP
+from raftimpl.etcd.store.requests import KeyEvent
 from raftimpl.etcd.watch.range_tree import FROM_KEY, RangeTree
-from raftimpl.steps import Steps
-from raftimpl.store.contents import STEP
-from raftimpl.store.requests import KeyEvent
 
 EVENT_BYTES = 200
 """Approximate size of an event without its key and values."""

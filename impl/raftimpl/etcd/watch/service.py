@@ -7,14 +7,14 @@ from itertools import count
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import turn
+from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
+from raftimpl.etcd.store import errors
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.index import Watcher
 from raftimpl.etcd.watch.range_tree import FROM_KEY
 from raftimpl.etcd.watch.stream import NO_WATCH, WatchStream
-from raftimpl.http2.budgets import SharedBudgets
-from raftimpl.store import errors
 
 REQUESTS_PER_TURN = 20
 """Requests of a stream to process before others are served."""

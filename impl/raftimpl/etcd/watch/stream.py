@@ -13,16 +13,16 @@ from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from math import inf
 from typing import Any, NamedTuple
 
+from raftimpl.common.steps import Steps
 from raftimpl.etcd import conversion
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import Pace, enqueue, in_slices, reserved_memory
+from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, header
+from raftimpl.etcd.store.requests import KeyEvent
 from raftimpl.etcd.watch.hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
 from raftimpl.etcd.watch.index import EventBatch, Watcher, WatchIndex, indexed, size_of
-from raftimpl.http2.budgets import SharedBudgets
-from raftimpl.steps import Steps
-from raftimpl.store.requests import KeyEvent
 
 MAX_QUEUE_BYTES = 2 * 1024 * 1024
 """Size at which the queue is full; the last response may exceed it."""

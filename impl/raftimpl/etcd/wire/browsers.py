@@ -7,8 +7,8 @@ from ipaddress import ip_address
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from raftimpl.common.net.failures import RateLimitedWarning
 from raftimpl.etcd.wire.http_server import Application, HttpRequest, HttpResponse, plain
-from raftimpl.net.failures import RateLimitedWarning
 
 CORS_HEADERS = {
     "Access-Control-Allow-Headers": "accept, content-type, authorization",

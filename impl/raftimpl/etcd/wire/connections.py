@@ -12,14 +12,14 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any, cast
 
+from raftimpl.common.net.failures import RateLimitedWarning, report_failure
+from raftimpl.common.net.listener import Address, Listener
+from raftimpl.common.net.tls import HandshakeLog, RenewingContext
+from raftimpl.etcd.http2 import budgets
+from raftimpl.etcd.http2.budgets import SharedBudgets
+from raftimpl.etcd.http2.frames import PREFACE
+from raftimpl.etcd.http2.transport import Accept, Http2Connection
 from raftimpl.etcd.wire.http_server import Application, HttpConnection
-from raftimpl.http2 import budgets
-from raftimpl.http2.budgets import SharedBudgets
-from raftimpl.http2.frames import PREFACE
-from raftimpl.http2.transport import Accept, Http2Connection
-from raftimpl.net.failures import RateLimitedWarning, report_failure
-from raftimpl.net.listener import Address, Listener
-from raftimpl.net.tls import HandshakeLog, RenewingContext
 
 HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
 

@@ -12,14 +12,14 @@ import wsproto.events as ws
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import RemoteProtocolError
 
+from raftimpl.common.net.failures import report
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
-from raftimpl.http2 import budgets
-from raftimpl.http2.budgets import MAX_HEADER_BYTES, BudgetExceededError, SharedBudgets
-from raftimpl.http2.frames import ErrorCode
-from raftimpl.http2.headers import Headers, encode
-from raftimpl.http2.protocol import Stream
-from raftimpl.http2.transport import Http2Connection, StreamHandler
-from raftimpl.net.failures import report
+from raftimpl.etcd.http2 import budgets
+from raftimpl.etcd.http2.budgets import MAX_HEADER_BYTES, BudgetExceededError, SharedBudgets
+from raftimpl.etcd.http2.frames import ErrorCode
+from raftimpl.etcd.http2.headers import Headers, encode
+from raftimpl.etcd.http2.protocol import Stream
+from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
 
 PLAIN_TEXT = "text/plain; charset=utf-8"
 

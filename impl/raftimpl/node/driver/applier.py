@@ -6,8 +6,9 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple
 
+from raftimpl.common.logs import logger
+from raftimpl.common.steps import Steps
 from raftimpl.core import types as core
-from raftimpl.logs import logger
 from raftimpl.node.checksums import StateHash
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.driver.pending_changes import PendingChanges
@@ -18,7 +19,6 @@ from raftimpl.node.errors import Reason
 from raftimpl.node.limits import Limits
 from raftimpl.node.records import Checksum, ChecksumKind
 from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
-from raftimpl.steps import Steps
 
 MachineOutput = core.Apply | core.Restore | core.ReadReady
 

@@ -22,9 +22,9 @@ from collections.abc import Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.logs import logger
 from raftimpl.core.types import Configuration, Role, ServerState
-from raftimpl.logs import logger
 from raftimpl.node.checksums import CHECKSUM_FORMAT
 from raftimpl.node.driver.applier import Applier
 from raftimpl.node.driver.interfaces import Disk, Transport

@@ -22,11 +22,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.logs import logger
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
-from raftimpl.logs import logger
 from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
 from raftimpl.node.driver.comparison import ReplicaComparison
 from raftimpl.node.driver.inbox import Inbox

@@ -4,9 +4,9 @@ import math
 from asyncio import AbstractEventLoop, TimerHandle
 from collections.abc import Callable
 
+from raftimpl.common.logs import logger
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Log, Role, ServerState
-from raftimpl.logs import logger
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView, lagging_learner_progress
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core import types as core
 from raftimpl.node.membership import Proposal
 from raftimpl.node.records import MemberChange, VotersChange, decode_member_change, decode_voters_change

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import BatchWithIds

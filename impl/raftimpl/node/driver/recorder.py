@@ -19,7 +19,7 @@ from typing import BinaryIO
 
 import msgspec
 
-from raftimpl import trace
+from raftimpl.common import trace
 from raftimpl.core.types import Input, Log, Receive, ServerState, Step
 from raftimpl.node.storage.files import FILE_MODE, open_for_owner
 
@@ -27,7 +27,7 @@ ENCODER = msgspec.json.Encoder()
 
 
 class Line(msgspec.Struct, frozen=True):
-    """A step (`raftimpl.trace.step_record`), its logical time, and the last record on disk that it needs."""
+    """A step (`raftimpl.common.trace.step_record`), its logical time, and the last record on disk that it needs."""
 
     clock: int
     records: int

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from raftimpl.net.threads import to_thread
+from raftimpl.common.net.threads import to_thread
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import DiskError, StopTimeoutError
 from raftimpl.node.storage.files import SystemCalls

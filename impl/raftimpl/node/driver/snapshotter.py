@@ -7,9 +7,10 @@ from contextlib import closing, suppress
 
 from msgspec.structs import replace
 
+from raftimpl.common.logs import logger
+from raftimpl.common.steps import Steps
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Compact, Entry, Log, MalformedInputError, ServerState, Snapshot
-from raftimpl.logs import logger
 from raftimpl.node.disk_machine import OnDisk
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.errors import DiskError, StateMachineError
@@ -17,7 +18,6 @@ from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import decode_envelope
 from raftimpl.node.replica import NewMachine, Replica, from_snapshot
 from raftimpl.node.storage.snapshots import snapshot_index
-from raftimpl.steps import Steps
 
 COPIED_BYTES_PER_ENTRY = 16 << 10
 """A large machine on disk gets fewer snapshots. The log that waits meanwhile takes about 2% of its size in memory."""

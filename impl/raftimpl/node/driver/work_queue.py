@@ -5,8 +5,8 @@ from asyncio import AbstractEventLoop, BaseEventLoop
 from collections import deque
 from collections.abc import Callable
 
+from raftimpl.common.steps import Steps
 from raftimpl.node.limits import Timing
-from raftimpl.steps import Steps
 
 
 def running_clock(loop: AbstractEventLoop) -> Callable[[], float]:

@@ -34,8 +34,8 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
+from raftimpl.common.logs import logger
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
-from raftimpl.logs import logger
 from raftimpl.node.errors import DamageError, DiskError, RemovedError, StateMachineError
 from raftimpl.node.records import Member, ReplicaDispute, ReplicaDivergence
 from raftimpl.node.storage import wal

@@ -22,9 +22,9 @@ from typing import Self, TypeVar
 
 import msgspec
 
-from raftimpl.net.failures import RateLimitedWarning
-from raftimpl.net.forks import close_private, open_private
-from raftimpl.net.threads import ThreadPool
+from raftimpl.common.net.failures import RateLimitedWarning
+from raftimpl.common.net.forks import close_private, open_private
+from raftimpl.common.net.threads import ThreadPool
 from raftimpl.node.errors import DamageError, DiskError
 
 T = TypeVar("T")

@@ -20,7 +20,7 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Log, Persist, Snapshot, Value
 from raftimpl.node.errors import DamageError, DiskError

@@ -11,14 +11,14 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.logs import logger
+from raftimpl.common.net.failures import RateLimitedWarning, report
+from raftimpl.common.net.sockets import Resolver, open_connection
+from raftimpl.common.net.tls import RenewingContext, describe_error, seconds_until_expiry
 from raftimpl.core.flow import WINDOW
 from raftimpl.core.raft import MAX_APPEND_BYTES
 from raftimpl.core.types import Message
-from raftimpl.logs import logger
-from raftimpl.net.failures import RateLimitedWarning, report
-from raftimpl.net.sockets import Resolver, open_connection
-from raftimpl.net.tls import RenewingContext, describe_error, seconds_until_expiry
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.membership import MembershipView

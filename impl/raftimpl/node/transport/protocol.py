@@ -11,7 +11,7 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
-from raftimpl.codec import decoder
+from raftimpl.common.codec import decoder
 from raftimpl.core.types import MalformedInputError, Message, RaftError
 from raftimpl.node.errors import DiskError
 from raftimpl.node.records import Member, ReplicaReport

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import ExitStack, suppress
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import InstallSnapshot, MalformedInputError
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.driver.snapshotter import load_replica

@@ -21,14 +21,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.logs import logger
+from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.failures import RateLimitedWarning, report_failure
+from raftimpl.common.net.listener import Address, Listener
+from raftimpl.common.net.threads import to_thread
+from raftimpl.common.net.tls import HandshakeLog, RenewingContext, seconds_until_expiry
 from raftimpl.core.types import InstallSnapshot, MalformedInputError, Message
-from raftimpl.logs import logger
-from raftimpl.net.expiry import ExpiryMonitor
-from raftimpl.net.failures import RateLimitedWarning, report_failure
-from raftimpl.net.listener import Address, Listener
-from raftimpl.net.threads import to_thread
-from raftimpl.net.tls import HandshakeLog, RenewingContext, seconds_until_expiry
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.errors import DiskError, StateMachineError

@@ -6,7 +6,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
-from raftimpl.net.tls import RenewingContext, TlsFiles
+from raftimpl.common.net.tls import RenewingContext, TlsFiles
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.transport.protocol import PeerError
 

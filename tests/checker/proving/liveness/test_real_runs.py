@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node import RequestFailedError
 from raftimpl.node.driver.timers import LoopTimers
 from raftimpl.node.limits import Limits
-from raftimpl.store.requests import Put
 from raftimpl.timers import Timers, TimerState
 from raftproof.proving.liveness import assumptions
 from raftproof.proving.liveness.argument import election, invariants, leadership, requests

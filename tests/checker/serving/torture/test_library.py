@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from raftimpl.server.process import Build
+from raftimpl.etcd.server.process import Build
 from raftproof.serving.torture.checks import FailedCheckError
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.serving.torture.library.faults import back_up, delete

@@ -18,8 +18,8 @@ from raftproof.serving.torture.simulated.network import VirtualNetwork
 from raftproof.serving.torture.simulated.server import VirtualHost
 from raftproof.serving.torture.simulated.threads import DeadlockError
 from raftproof.serving.torture.simulated.virtual_time import OutOfStepsError, run
+from tests.impl.etcd.server.machines import until
 from tests.impl.node.driver.cluster import in_virtual_time
-from tests.impl.server.machines import until
 
 FILE = DATA_DIR / "file"
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from raftimpl.common.trace import text_of
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import (
     ElectionTimeout,
@@ -18,7 +19,6 @@ from raftimpl.core.types import (
     durable,
 )
 from raftimpl.node.driver.recorder import StepRecorder, open_recorder
-from raftimpl.trace import text_of
 from raftproof.judging.trace.api import judge_trace
 from raftproof.serving.torture.trace_merge import merge_traces
 

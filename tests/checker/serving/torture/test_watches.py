@@ -5,8 +5,8 @@ import pytest
 pytest.importorskip("google.protobuf")
 pytest.importorskip("sortedcontainers")
 
-from raftimpl.store.requests import DeleteRange, Put, Txn
-from raftimpl.store.store import Store
+from raftimpl.etcd.store.requests import DeleteRange, Put, Txn
+from raftimpl.etcd.store.store import Store
 from raftproof.judging.history.watch_streams import PreviousValue, WatchBatch, WatchEvent
 from raftproof.serving.torture.simulated.watches import watch_violations
 

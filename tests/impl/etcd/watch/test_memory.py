@@ -5,12 +5,12 @@ import asyncio
 import pytest
 
 from raftimpl.etcd import conversion
+from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.store.requests import Put
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.gateway import one_by_one
-from raftimpl.http2 import budgets
-from raftimpl.store.requests import Put
 from tests.impl.etcd.local_backend import LocalBackend
 from tests.impl.node.driver.cluster import in_virtual_time
 

@@ -10,13 +10,13 @@ from hypothesis import strategies as st
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import ApiOptions
+from raftimpl.etcd.store.requests import DeleteRange, KeyEvent, Put, Txn, Write
 from raftimpl.etcd.watch import hub as watch_hub
 from raftimpl.etcd.watch import stream as watch_stream
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.index import Watcher, WatchIndex
 from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.watch.stream import WatchStream
-from raftimpl.store.requests import DeleteRange, KeyEvent, Put, Txn, Write
 from tests.impl.etcd.api_server import eventually, lines_executed
 from tests.impl.etcd.local_backend import LocalBackend
 

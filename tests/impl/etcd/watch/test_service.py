@@ -240,7 +240,7 @@ def test_progress_is_sent_to_idle_watches(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def put(key: bytes, value: bytes = b"") -> Any:
-    from raftimpl.store.requests import Put
+    from raftimpl.etcd.store.requests import Put
 
     return Put(key, value)
 
@@ -272,7 +272,7 @@ def test_large_responses_come_in_fragments_if_the_client_can_take_them(in_fragme
 
 
 def large_txn() -> Any:
-    from raftimpl.store.requests import Put, Txn
+    from raftimpl.etcd.store.requests import Put, Txn
 
     return Txn(success=tuple(Put(b"a%d" % number, bytes(200_000)) for number in range(20)))
 

@@ -10,10 +10,10 @@ from structlog.testing import capture_logs
 from websockets.asyncio.client import connect
 from websockets.exceptions import InvalidStatus
 
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.headers import HeaderDecoder, encode
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.browsers import ALLOW_ALL, BrowserPolicy
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.headers import HeaderDecoder, encode
 from tests.impl.etcd.api_server import served
 from tests.impl.etcd.wire.test_client_port import PUT, START, frames, talk
 from tests.support.certificates import Authority

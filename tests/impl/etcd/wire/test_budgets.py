@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from raftimpl.etcd.http2 import budgets
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.budgets import BudgetExceededError, BudgetName, Rate, TokenBucket, Turns
+from raftimpl.etcd.http2.frames import PREFACE, ErrorCode, Setting, frame, settings, window_update
+from raftimpl.etcd.http2.protocol import Http2Event, Http2Protocol
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.http2 import budgets
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.budgets import BudgetExceededError, BudgetName, Rate, TokenBucket, Turns
-from raftimpl.http2.frames import PREFACE, ErrorCode, Setting, frame, settings, window_update
-from raftimpl.http2.protocol import Http2Event, Http2Protocol
-from raftimpl.store.requests import Put
+from raftimpl.etcd.store.requests import Put
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.wire.test_client_port import GET, START, call, code_of, ends, frames, request, talk
 from tests.impl.etcd.wire.test_flow_control import begun, sizes
@@ -172,7 +172,7 @@ def test_a_request_must_arrive_in_time(
         assert one.server._connections.budgets.exceeded[BudgetName.REQUEST_TIME] == (code is not None)
         writer.close()
 
-    monkeypatch.setattr("raftimpl.http2.budgets.REQUEST_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("raftimpl.etcd.http2.budgets.REQUEST_TIMEOUT_S", 0.1)
     run(scenario)
 
 

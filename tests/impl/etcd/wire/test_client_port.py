@@ -18,14 +18,14 @@ from hpack import Encoder
 from hypothesis import given
 from hypothesis import strategies as st
 
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.budgets import MAX_BODY_BYTES
+from raftimpl.etcd.http2.frames import PREFACE, Setting, frame, settings
+from raftimpl.etcd.http2.headers import HeaderDecoder, HeaderError, encode
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.connections import ProtocolSniffer
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.budgets import MAX_BODY_BYTES
-from raftimpl.http2.frames import PREFACE, Setting, frame, settings
-from raftimpl.http2.headers import HeaderDecoder, HeaderError, encode
-from raftimpl.net.tls import TlsFiles
 from tests.impl.etcd.api_server import Served, eventually, run, served
 from tests.impl.etcd.local_backend import LocalBackend
 from tests.support.certificates import Authority

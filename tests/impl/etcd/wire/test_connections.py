@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
+from raftimpl.common.net import failures, listener
 from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.frames import PREFACE, settings
+from raftimpl.etcd.http2.headers import HeaderDecoder
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.frames import PREFACE, settings
-from raftimpl.http2.headers import HeaderDecoder
-from raftimpl.net import failures, listener
 from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.local_backend import LocalBackend
@@ -160,7 +160,7 @@ def test_who_sends_no_whole_request_in_time_is_not_waited_for(
         assert await is_closed(reader)
         writer.close()
 
-    monkeypatch.setattr("raftimpl.http2.budgets.REQUEST_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("raftimpl.etcd.http2.budgets.REQUEST_TIMEOUT_S", 0.2)
     run(scenario)
 
 
@@ -173,7 +173,7 @@ def test_a_slow_answer_and_a_quiet_connection_of_http_2_are_waited_for(monkeypat
         assert not await is_closed(reader, 0.1)
         writer.close()
 
-    monkeypatch.setattr("raftimpl.http2.budgets.REQUEST_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("raftimpl.etcd.http2.budgets.REQUEST_TIMEOUT_S", 0.1)
     run(scenario)
 
 

@@ -8,16 +8,16 @@ from collections import Counter
 import pytest
 from hpack import Encoder
 
+from raftimpl.etcd.http2 import budgets
+from raftimpl.etcd.http2 import frames as h2
+from raftimpl.etcd.http2.budgets import BudgetExceededError
+from raftimpl.etcd.http2.frames import PREFACE, ErrorCode, Setting, frame, settings, window_update
+from raftimpl.etcd.http2.headers import HeaderDecoder, HeaderError, encode
+from raftimpl.etcd.http2.protocol import Http2Protocol, Stream
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.services import kv, lease
+from raftimpl.etcd.store.requests import Put
 from raftimpl.etcd.watch.stream import MAX_QUEUE_BYTES
-from raftimpl.http2 import budgets
-from raftimpl.http2 import frames as h2
-from raftimpl.http2.budgets import BudgetExceededError
-from raftimpl.http2.frames import PREFACE, ErrorCode, Setting, frame, settings, window_update
-from raftimpl.http2.headers import HeaderDecoder, HeaderError, encode
-from raftimpl.http2.protocol import Http2Protocol, Stream
-from raftimpl.store.requests import Put
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.watch.test_service import streams
 from tests.impl.etcd.wire.test_client_port import GET, call, code_of, frames, post, request, talk

@@ -8,9 +8,9 @@ from weakref import ref
 
 import pytest
 
+from raftimpl.etcd.http2 import budgets
+from raftimpl.etcd.http2.budgets import BudgetName, SharedBudgets
 from raftimpl.etcd.wire.http_server import HttpConnection, HttpRequest, HttpResponse
-from raftimpl.http2 import budgets
-from raftimpl.http2.budgets import BudgetName, SharedBudgets
 
 MIB = budgets.MIB
 

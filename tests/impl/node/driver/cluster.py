@@ -9,6 +9,9 @@ from typing import TypeVar
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role
+from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.store.machine import StoreMachine
+from raftimpl.etcd.store.requests import Response, Write
 from raftimpl.node import Node
 from raftimpl.node.configuration import NodeConfiguration
 from raftimpl.node.driver.driver import Driver
@@ -16,9 +19,6 @@ from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import Member
 from raftimpl.node.status import Readiness
 from raftimpl.node.storage.data_dir import Members
-from raftimpl.server.backend import NodeBackend
-from raftimpl.store.machine import StoreMachine
-from raftimpl.store.requests import Response, Write
 from raftproof.serving.torture.simulated.virtual_time import run
 from tests.impl.node.driver.virtual_io import MemoryDisk, MessageNetwork, MessageTransport
 

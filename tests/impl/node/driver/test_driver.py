@@ -9,15 +9,9 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
-from raftimpl.node import RequestFailedError
-from raftimpl.node.changes import MemberChanges
-from raftimpl.node.driver.driver import Driver
-from raftimpl.node.errors import DiskError
-from raftimpl.node.limits import Limits
-from raftimpl.node.membership import removal
-from raftimpl.server.leases import MIN_STALE_DEADLINES, Lessor
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import (
+from raftimpl.etcd.server.leases import MIN_STALE_DEADLINES, Lessor
+from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.requests import (
     DeleteRange,
     LeaseExpire,
     LeaseGrant,
@@ -29,7 +23,13 @@ from raftimpl.store.requests import (
     Range,
     RangeResponse,
 )
-from raftimpl.store.store import Store
+from raftimpl.etcd.store.store import Store
+from raftimpl.node import RequestFailedError
+from raftimpl.node.changes import MemberChanges
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.errors import DiskError
+from raftimpl.node.limits import Limits
+from raftimpl.node.membership import removal
 from tests.impl.node.driver.cluster import TIMING, Nodes, StoreDriver, in_virtual_time, nodes
 from tests.impl.node.driver.virtual_io import MessageConditions
 

@@ -8,14 +8,12 @@ import pytest
 
 from raftimpl.core.types import AppendEntries, ClientRequest, Entry, ForwardedRequest, InvariantViolationError, Role
 from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.server.backend import NodeBackend
 from raftimpl.etcd.services.kv import KVService
 from raftimpl.etcd.services.lease import MAX_RENEWALS, LeaseService
 from raftimpl.etcd.services.maintenance import MaintenanceService
-from raftimpl.node.limits import Limits
-from raftimpl.node.records import Batch
-from raftimpl.server.backend import NodeBackend
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import (
+from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.requests import (
     Compare,
     CompareResult,
     CompareTarget,
@@ -25,9 +23,11 @@ from raftimpl.store.requests import (
     Txn,
     TxnResponse,
 )
+from raftimpl.node.limits import Limits
+from raftimpl.node.records import Batch
+from tests.impl.etcd.store.helpers import all_at
 from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
 from tests.impl.node.replicas import encode_batch
-from tests.impl.store.helpers import all_at
 
 KEY = b"name"
 

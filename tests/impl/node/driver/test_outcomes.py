@@ -7,11 +7,11 @@ from contextlib import suppress
 import pytest
 
 from raftimpl.core.types import AppendEntries, ForwardedRequest, Message
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node import AlreadyAppliedError, Limits, OutcomeUnknownError
-from raftimpl.store.requests import Put
+from tests.impl.etcd.store.helpers import all_at
 from tests.impl.node.driver.cluster import TIMING, Nodes, StoreDriver, in_virtual_time, nodes
 from tests.impl.node.driver.virtual_io import MessageConditions
-from tests.impl.store.helpers import all_at
 
 
 def versions(node: StoreDriver) -> dict[bytes, int]:

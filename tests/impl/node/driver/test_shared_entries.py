@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftimpl.core.types import DurableState, Entry, Log
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node import Limits
 from raftimpl.node.driver.shared_entries import SharedEntries
-from raftimpl.store.requests import Put
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
 
 BOUNDS = st.none() | st.integers(-8, 8)

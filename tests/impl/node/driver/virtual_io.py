@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from random import Random
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.net.expiry import ExpiryMonitor
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, InstallSnapshot, Message, Persist
-from raftimpl.net.expiry import ExpiryMonitor
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import DiskError, MissingSnapshotError
 from raftimpl.node.transport.protocol import ClockedMessage, decode_message

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import Entry, Persist, Snapshot
 from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.records import Batch

@@ -9,9 +9,11 @@ from typing import TypeVar
 import pytest
 from structlog.testing import capture_logs
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.net.tls import TlsFiles
 from raftimpl.core.types import AppendEntries, Entry, InstallSnapshot, Message, RequestVote, Snapshot
-from raftimpl.net.tls import TlsFiles
+from raftimpl.etcd.store.machine import StoreMachine
+from raftimpl.etcd.store.requests import Put
 from raftimpl.node.errors import DiskError
 from raftimpl.node.limits import Timing
 from raftimpl.node.records import Batch, Member
@@ -32,8 +34,6 @@ from raftimpl.node.transport.protocol import (
     write_frame,
 )
 from raftimpl.node.transport.tcp import MAX_UNIDENTIFIED, TcpTransport
-from raftimpl.store.machine import StoreMachine
-from raftimpl.store.requests import Put
 from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.node.replicas import encode_batch, new_replica
 from tests.impl.node.storage.directories import membership_view_of

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from raftimpl.etcd.server.config.options import tls_files
 from raftimpl.node.transport import tls
 from raftimpl.node.transport.protocol import PeerError
-from raftimpl.server.config.options import tls_files
 from tests.impl.etcd.wire.test_client_port import certificates
 
 __all__ = ["certificates"]

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from raftimpl.etcd.server.config.options import ServerConfiguration, configuration_of, options_of
 from raftimpl.node.transport import tls
-from raftimpl.server.config.options import ServerConfiguration, configuration_of, options_of
 from raftproof.cli.main import main
 
 

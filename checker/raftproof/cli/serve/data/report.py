@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 
 from raftimpl.core.types import MalformedInputError
+from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.node.salvage import MACHINE_ADVICE, salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
-from raftimpl.store.machine import StoreMachine
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, join_lines, printable

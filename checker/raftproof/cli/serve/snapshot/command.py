@@ -45,7 +45,7 @@ def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
     """
     require_writable(json)
     with o.importing_server():
-        from raftimpl.server.backups import read_backup
+        from raftimpl.etcd.server.backups import read_backup
         from raftproof.cli.serve.snapshot.report import backup_document, backup_table
 
     with open_backup(file) as backup:
@@ -87,8 +87,8 @@ def restore(
     if mark_compacted != (bump_revision > 0):
         raise UsageError("--bump-revision and --mark-compacted must be given together")
     with o.importing_server():
-        from raftimpl.server import backups
-        from raftimpl.server.config.options import data_dir_of, options_of
+        from raftimpl.etcd.server import backups
+        from raftimpl.etcd.server.config.options import data_dir_of, options_of
 
     values = {
         "name": name,

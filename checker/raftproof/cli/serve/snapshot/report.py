@@ -4,7 +4,7 @@ from rich import box
 from rich.filesize import decimal
 from rich.table import Table
 
-from raftimpl.store.store import Store
+from raftimpl.etcd.store.store import Store
 from raftproof.common.report.tables import table_text
 
 

@@ -16,7 +16,7 @@ from itertools import count, permutations
 from math import inf
 from typing import Any
 
-from raftimpl.logs import logger
+from raftimpl.common.logs import logger
 from raftimpl.node import ConfigurationError, Node, Reason, RequestRefusedError
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.storage import data_dir

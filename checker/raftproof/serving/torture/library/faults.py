@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 from typing import Any
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core import types as core
 from raftimpl.node import DiskError, Node, StateMachineError
 from raftimpl.node.records import BatchWithIds

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from raftimpl.logs import logger
+from raftimpl.common.logs import logger
 from raftimpl.node import ConfigurationError, DiskError, restore_backup
 from raftimpl.node.salvage import salvage
 from raftimpl.node.storage import data_dir

@@ -8,8 +8,8 @@ import asyncio
 from collections.abc import Sequence
 from random import Random
 
-from raftimpl.logs import logger
-from raftimpl.server.process import Build
+from raftimpl.common.logs import logger
+from raftimpl.etcd.server.process import Build
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.serving.torture.library.disputes import check_disputes
 from raftproof.serving.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS

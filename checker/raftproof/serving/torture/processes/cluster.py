@@ -15,13 +15,13 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raftimpl.etcd.server.config.options import configuration_of, options_of
+from raftimpl.etcd.server.process import EXIT_UNUSABLE
+from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.wal import decode_position
-from raftimpl.server.config.options import configuration_of, options_of
-from raftimpl.server.process import EXIT_UNUSABLE
-from raftimpl.store.machine import StoreMachine
 from raftproof.common.imports import interpreter_command
 from raftproof.serving.launcher import local_url, server_options
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, TortureViolation, poll_until_gone

@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from raftimpl.store import requests as store
-from raftimpl.store.errors import Code
+from raftimpl.etcd.store import requests as store
+from raftimpl.etcd.store.errors import Code
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 
 Json = dict[str, Any]

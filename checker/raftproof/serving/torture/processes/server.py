@@ -6,9 +6,9 @@ python -m raftproof.serving.torture.processes.server [mutant=NAME] OPTION=VALUE.
 import sys
 from collections.abc import Sequence
 
+from raftimpl.etcd.server import process
+from raftimpl.etcd.server.config.options import configuration_of, options_of
 from raftimpl.node.driver.driver import Driver
-from raftimpl.server import process
-from raftimpl.server.config.options import configuration_of, options_of
 
 
 def main(arguments: Sequence[str]) -> int:

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from random import Random
 
-from raftimpl.logs import logger
+from raftimpl.common.logs import logger
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir, is_new_directory, recorded_members
 from raftproof.serving.torture.checks import FailedCheckError, TortureViolation

@@ -7,16 +7,16 @@ from itertools import islice
 from random import Random
 from typing import Any, NamedTuple
 
+from raftimpl.common.logs import logger
 from raftimpl.core.types import Configuration, Role
-from raftimpl.logs import logger
+from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.config.options import ServerOptions
+from raftimpl.etcd.server.process import Build, StartedServer
+from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.requests import Range, Write
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import ConfigurationError, RemovedError
 from raftimpl.node.replica import Replica
-from raftimpl.server.backend import NodeBackend
-from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.process import Build, StartedServer
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Range, Write
 from raftproof.serving.torture.checks import poll_until_gone
 from raftproof.serving.torture.nemesis import Fault, FaultKinds, Link
 from raftproof.serving.torture.simulated.base_cluster import SimulatedCluster

@@ -16,16 +16,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from raftimpl.common.logs import logger
 from raftimpl.core.types import Configuration, Role
 from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.backups import read_backup, restore
+from raftimpl.etcd.server.config.options import ServerOptions
+from raftimpl.etcd.server.process import Build, StartedServer
 from raftimpl.etcd.services.maintenance import MaintenanceService
-from raftimpl.logs import logger
-from raftimpl.server.backend import NodeBackend
-from raftimpl.server.backups import read_backup, restore
-from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.process import Build, StartedServer
-from raftimpl.store.requests import Put
-from raftimpl.store.store import Store
+from raftimpl.etcd.store.requests import Put
+from raftimpl.etcd.store.store import Store
 from raftproof.checking.raft.process import has_majorities
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, TortureViolation, missing_writes
 from raftproof.serving.torture.lasting_cuts import cut_text, draw_cut, find_outage

@@ -7,7 +7,7 @@ network.
 import asyncio
 from contextlib import suppress
 
-from raftimpl.server.backend import NodeBackend
+from raftimpl.etcd.server.backend import NodeBackend
 from raftproof.serving.torture.checks import POLL_INTERVAL_S
 from raftproof.serving.torture.nemesis import Fault
 from raftproof.serving.torture.simulated.cluster import VirtualCluster

@@ -9,9 +9,9 @@ from math import inf
 from random import Random
 from typing import Any, NamedTuple, cast
 
+from raftimpl.common.net.listener import Address, Listener
+from raftimpl.common.net.sockets import SimulatedNetwork, SocketAddresses
 from raftimpl.core.types import InstallSnapshot, Message
-from raftimpl.net.listener import Address, Listener
-from raftimpl.net.sockets import SimulatedNetwork, SocketAddresses
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.membership import MembershipView
 from raftimpl.node.transport.tcp import TcpTransport

@@ -11,11 +11,11 @@ from functools import partial
 from random import Random
 from typing import Any, NamedTuple, Self, TypeVar
 
-from raftimpl.logs import logger
+from raftimpl.common.logs import logger
+from raftimpl.etcd.server.process import Build
 from raftimpl.node import Limits, Node, RequestFailedError, Timing
 from raftimpl.node.api import Parts
 from raftimpl.node.bootstrap import configuration_for
-from raftimpl.server.process import Build
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, FailedCheckError
 from raftproof.serving.torture.nemesis import Fault, FaultKinds
 from raftproof.serving.torture.simulated.base_cluster import SimulatedCluster

@@ -8,11 +8,11 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from raftimpl.logs import logger
+from raftimpl.common.logs import logger
+from raftimpl.etcd.server.backend import NodeBackend, with_etcd_errors
+from raftimpl.etcd.server.config.options import ServerOptions
+from raftimpl.etcd.store import errors
 from raftimpl.node.records import Member
-from raftimpl.server.backend import NodeBackend, with_etcd_errors
-from raftimpl.server.config.options import ServerOptions
-from raftimpl.store import errors
 from raftproof.serving.torture.nemesis import Fault
 from raftproof.serving.torture.simulated.cluster import VirtualCluster
 from raftproof.serving.torture.simulated.disasters import Backup, save_snapshot

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import BinaryIO
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import ClientRequest, Input, ServerState, Step
+from raftimpl.etcd.store.requests import Put, Txn, Write
+from raftimpl.etcd.store.store import Store
 from raftimpl.node.driver.recorder import StepRecorder
-from raftimpl.store.requests import Put, Txn, Write
-from raftimpl.store.store import Store
 from raftproof.serving.torture.checks import TortureViolation, changes_at
 from raftproof.serving.torture.simulated.server import NAMES
 

@@ -1,4 +1,4 @@
-"""A simulated machine, on which `raftimpl.server.process.started` runs as in a real process."""
+"""A simulated machine, on which `raftimpl.etcd.server.process.started` runs as in a real process."""
 
 import asyncio
 import io
@@ -15,15 +15,15 @@ from msgspec.structs import replace
 from structlog.contextvars import bind_contextvars, merge_contextvars
 
 from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.config.options import ServerOptions, configuration_of, url_of
+from raftimpl.etcd.server.process import Build, StartedServer, started
+from raftimpl.etcd.store import errors
+from raftimpl.etcd.store.errors import RequestError
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.errors import DiskError, RequestFailedError, StopTimeoutError
 from raftimpl.node.limits import Timing
-from raftimpl.server.backend import NodeBackend
-from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
-from raftimpl.server.process import Build, StartedServer, started
-from raftimpl.store import errors
-from raftimpl.store.errors import RequestError
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, FailedCheckError
 from raftproof.serving.torture.nemesis import Link
 from raftproof.serving.torture.simulated.disk import DATA_DIR, ProcessSystem, SimulatedDataDir, VirtualDisk

@@ -15,7 +15,7 @@ from typing import Any
 
 from greenlet import getcurrent, greenlet
 
-from raftimpl.net.threads import resolve
+from raftimpl.common.net.threads import resolve
 
 MAX_SKIPPED_SLEEPS = 100_000
 """An event loop that is still blocked after its threads have woken up this often is taken to be deadlocked."""

@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator, Sequence
 
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.store.requests import StoredKeyValue
+from raftimpl.etcd.store.store import Store
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.range_tree import FROM_KEY
 from raftimpl.etcd.watch.service import WatchService
-from raftimpl.server.backend import NodeBackend
-from raftimpl.store.requests import StoredKeyValue
-from raftimpl.store.store import Store
 from raftproof.judging.history.watch_streams import PreviousValue, RecordedWatch, WatchBatch, WatchEvent
 from raftproof.judging.history.watches.guarantees import ChangeLog, StoreChange, check_watches
 from raftproof.serving.torture.checks import TortureViolation

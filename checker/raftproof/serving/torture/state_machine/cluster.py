@@ -8,8 +8,8 @@ from functools import partial
 from random import Random
 from typing import Any
 
+from raftimpl.etcd.server.process import Build
 from raftimpl.node import Reason, RequestRefusedError, StateMachineError
-from raftimpl.server.process import Build
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, FailedCheckError, TortureViolation
 from raftproof.serving.torture.nemesis import schedule

@@ -13,10 +13,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
+from raftimpl.common.steps import Steps
 from raftimpl.node import StateMachineError
 from raftimpl.node.replica import Replica
-from raftimpl.steps import Steps
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.dump import Dumper, differing_fields
 from raftproof.serving.torture.checks import TortureViolation

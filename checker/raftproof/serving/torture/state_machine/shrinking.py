@@ -6,9 +6,9 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from raftimpl.common.steps import result_of
 from raftimpl.node import RequestRefusedError
 from raftimpl.node.machine import CommandEncoder
-from raftimpl.steps import result_of
 from raftproof.common.delta_debugging import shrink
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine

@@ -9,10 +9,10 @@ from collections.abc import Generator, Iterable
 from contextlib import closing
 from typing import Any
 
+from raftimpl.common.steps import result_of
 from raftimpl.node.checksums import pieces_of_hash
 from raftimpl.node.machine import failure
 from raftimpl.node.replica import Replica
-from raftimpl.steps import result_of
 from raftproof.serving.torture.state_machine.on_disk import DiskChecker, DiskCopy
 from raftproof.serving.torture.state_machine.replica_checker import ReplicaChecker
 

@@ -10,7 +10,7 @@ from hypothesis import HealthCheck, Phase, Verbosity, find, settings, strategies
 from hypothesis.errors import NoSuchExample, Unsatisfiable
 from hypothesis.strategies import SearchStrategy
 
-from raftimpl.codec import ENCODER
+from raftimpl.common.codec import ENCODER
 from raftproof.common.errors import UsageError
 
 SETTINGS = settings(

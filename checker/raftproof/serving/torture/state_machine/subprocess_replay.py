@@ -19,7 +19,7 @@ from typing import Any
 
 import time_machine
 
-from raftimpl.steps import result_of
+from raftimpl.common.steps import result_of
 from raftproof.common.errors import UsageError
 from raftproof.common.imports import environment_with_import_path, interpreter_command
 from raftproof.serving.torture.checks import TortureViolation

@@ -17,8 +17,8 @@ from typing import Any
 
 import pytest
 
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Compaction, DeleteRange, KeyEvent, LeaseGrant, Put, Txn
+from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.requests import Compaction, DeleteRange, KeyEvent, LeaseGrant, Put, Txn
 from raftproof.judging.history import judge_history
 from tests.checker.judging.history.watches.reports import (
     TIMED_OUT,
@@ -29,7 +29,7 @@ from tests.checker.judging.history.watches.reports import (
     watch,
     write_report,
 )
-from tests.impl.store.real_etcd import Etcd, event_of, free_ports, revision_of, text, wait_until_healthy
+from tests.impl.etcd.store.real_etcd import Etcd, event_of, free_ports, revision_of, text, wait_until_healthy
 from tests.support import toolchains
 
 pytestmark = pytest.mark.thorough
