@@ -12,7 +12,9 @@ from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.common.errors import RaftproofError, UsageError
 
-USAGE = "python -m examples.libraries [NAME] [--build] [--check] [--fault FAULT]\n       [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
+USAGE = """\
+python -m examples.libraries [NAME] [--build] [--check] [--fault FAULT]
+       [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"""
 
 DESCRIPTION = """\
 Build the adapter for a Raft library, and test the library.
@@ -97,9 +99,8 @@ def print_libraries() -> None:
     for name in library_names():
         description = describe(name)
         rows.append(row(name, description.name, description.version, description.toolchain, description.mode))
-    rows.append(
-        "\nTo build and judge one: python -m examples.libraries NAME\nFor all options: python -m examples.libraries --help"
-    )
+    rows.append("\nTo build and judge one: python -m examples.libraries NAME")
+    rows.append("For all options: python -m examples.libraries --help")
     print("\n".join(rows))
 
 

@@ -1,7 +1,8 @@
 """Inject a fault into any adapter: `python examples/libraries/faulty.py FAULT COMMAND ...`.
 
 This program runs the adapter and falsifies its responses, so that a correct library appears to have a bug. A judge that
-accepts a library means little unless it also notices these faults. `python -m examples.libraries NAME --fault FAULT` uses it.
+accepts a library means little unless it also notices these faults. `python -m examples.libraries NAME --fault FAULT`
+uses it.
 """
 
 import argparse

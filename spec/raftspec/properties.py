@@ -4,7 +4,8 @@ To add a property, name it here. Then write a check for it in each tool that can
 
 - `raftspec.raft`: a formula that is proved for clusters of any size.
 - `raftimpl.core.checks`: an invariant of one server's steps, checked by real servers and by the model checker.
-- `raftproof.checking.raft.properties.invariants`: a predicate on a whole cluster and its history, for the model checker.
+- `raftproof.checking.raft.properties.invariants`: a predicate on a whole cluster and its history, for the model
+  checker.
 - `raftproof.checking.raft.properties.contract`: a condition on the outputs of one step, for the model checker.
 - `raftproof.judging.trace.properties`: a check of the steps that any implementation reports in a trace.
 - `raftproof.judging.threads.monitor`: a check at the interface of a Go implementation that uses goroutines.

@@ -232,8 +232,16 @@ def test_a_command_imports_only_what_it_uses(command: str, unused: set[str]) -> 
 
 
 def test_exported_functions_and_classes_are_described() -> None:
-    for package in ("raftproof", "raftproof.model", "raftproof.checking.engine", "raftproof.judging.adapter", "raftproof.judging.history",
-                    "raftproof.proving", "raftproof.checking.raft", "raftproof.checking.report", "raftimpl.node"):  # fmt: skip
+    tools = (
+        "model",
+        "checking.engine",
+        "checking.raft",
+        "checking.report",
+        "proving",
+        "judging.adapter",
+        "judging.history",
+    )
+    for package in ("raftproof", "raftimpl.node", *(f"raftproof.{name}" for name in tools)):
         module = importlib.import_module(package)
         for name in module.__all__:
             exported = getattr(module, name)

@@ -1,8 +1,8 @@
 """What Figure 2 of the Raft paper requires of a single step. The specification says only what a step may do.
 
-The judge's duties (`raftproof.judging.adapter.duties`) watch a whole run, in which a library may postpone its work, and they
-cannot see nextIndex. These duties need only one step, because a handler returns all the effects of its message. A duty
-that exists in both places has the same name in both.
+The judge's duties (`raftproof.judging.adapter.duties`) watch a whole run, in which a library may postpone its work, and
+they cannot see nextIndex. These duties need only one step, because a handler returns all the effects of its message. A
+duty that exists in both places has the same name in both.
 
 Each function returns whether a step meets its duty. A step in which the duty is not due meets it.
 """

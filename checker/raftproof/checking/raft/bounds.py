@@ -9,7 +9,8 @@ To add a bound:
 4. Add its option to BOUND_OPTIONS in `raftproof.cli.check.bounds`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
    `terms.py` must limit the same events, or exclude the bound in `suits_terms`.
-6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then explores it.
+6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then
+   explores it.
 7. List its values in `raftproof.checking.raft.suite.sampling`, for the sampled runs.
 8. If it multiplies the time of a check, give it a factor in `raftproof.checking.raft.check.quick_bounds`.
 """

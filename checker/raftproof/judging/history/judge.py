@@ -99,8 +99,8 @@ def judge_history(
             the checker picks a model that suits the history's format and operations.
         consistency: The consistency level to check, which must be listed in the model's `consistencies`. The default
             is the first level in that list.
-        initial: The initial value of the store, or of each key. Pass `raftproof.judging.history.ARBITRARY` if each key began
-            with an unknown value.
+        initial: The initial value of the store, or of each key. Pass `raftproof.judging.history.ARBITRARY` if each key
+            began with an unknown value.
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. By default,
             this is inferred from the history.
         allow: The parts of the history that may go unchecked, such as "unknown-fields". docs/reference/histories.md

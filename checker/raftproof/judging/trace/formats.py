@@ -17,7 +17,7 @@ SUPPORTED_FORMATS = (
 
 HISTORY_SIGNS = re.compile(
     r"""
-    "process"\s*: | "raftproof/judging/history/   # an event or the header in JSON
+    "process"\s*: | "raftproof/history/   # an event or the header in JSON
     | :invoke\b | \{\s*:\w | \bjepsen\.   # an event in EDN or in Jepsen's log
     | ^\s*[\[(]\s*$ | ^\s*;               # the start of a list of events, or a comment in EDN
     """,

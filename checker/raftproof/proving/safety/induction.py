@@ -128,8 +128,8 @@ def prove_raft(
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total number of obligations, and the name of the
             next obligation.
-        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel. The pool is used only
-            for the built-in specification.
+        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel. The pool is used
+            only for the built-in specification.
         on_result: Called with the outcome of each theorem as soon as that outcome is known. Use this callback to save
             the outcomes, so that they are not lost if the proof is interrupted.
 

@@ -5,8 +5,8 @@ contain every step that another server could have observed, even if servers were
 
 The files may also contain steps that a crash undid before they became visible. To identify such steps, each step's
 `records` field holds the number of the last record that must be durable before the step is visible, and each restart
-logs how many records it recovered. `raftproof.serving.torture.trace_merge` drops undone steps when it merges the files, except
-where a leader sent its entries before writing them.
+logs how many records it recovered. `raftproof.serving.torture.trace_merge` drops undone steps when it merges the files,
+except where a leader sent its entries before writing them.
 
 Timestamps come from a Lamport clock, which increases with each step and exceeds the clock of every received message.
 """

@@ -15,9 +15,9 @@ satisfies a `sometimes` property (a *witness*). The search reports either only a
 With `System.clock`, behaviours are sorted by round, and the rounds are explored one after another. A system without a
 clock has a single round.
 
-Every value is stored as a number, as in `raftproof.checking.engine.tables`. An *event* is an input or a delivery for one
-process, and a set of messages is a bit mask of events. A *label* is the constraint's summary of a step. The *images* of
-a value are the results of permuting the processes in it. The modules are, from the top down:
+Every value is stored as a number, as in `raftproof.checking.engine.tables`. An *event* is an input or a delivery for
+one process, and a set of messages is a bit mask of events. A *label* is the constraint's summary of a step. The
+*images* of a value are the results of permuting the processes in it. The modules are, from the top down:
 
 - `search`: the engine, and the sequence of rounds.
 - `states`, `names`, `voting`: the abstract states of a round, and how they are told apart.

@@ -14,9 +14,9 @@ Each stage calls the next one, and the functions below are in the same order:
    the refinement property.
 4. **Symmetry** (`search_case`). If the rules treat the servers differently, the search is repeated without symmetry.
 5. **Searches** (`run_searches`). The term-by-term search is tried first, if it applies. It covers any number of crashes
-   and similar events. If it gives up, the usual searches of `raftproof.checking.engine.modes` run instead. They allow only as
-   many events as the bounds specify, and they use the smaller bounds in `RaftCheck.fallback` if those are set. They may
-   therefore cover less than the check has announced, in which case the result contains a `Narrowing`.
+   and similar events. If it gives up, the usual searches of `raftproof.checking.engine.modes` run instead. They allow
+   only as many events as the bounds specify, and they use the smaller bounds in `RaftCheck.fallback` if those are set.
+   They may therefore cover less than the check has announced, in which case the result contains a `Narrowing`.
 
 The suite and `raftproof mutants` set all their bounds, and run each exploration on a single worker. Their checks
 therefore have only one level and one case, and start at stage 3.

@@ -3,8 +3,8 @@
 The other servers have failed permanently, and all messages in flight are lost; the survivors keep their state. Two
 shortcuts decide most situations: one synchronous run shows that a majority can commit, and a generous estimate of each
 survivor's states shows that a minority cannot. Otherwise, a depth-first search tries every order of their timeouts and
-messages. `raftproof.checking.raft.fault_tolerance` builds its table from these searches. `has_live_quorum` says which survivors
-are enough while the members change.
+messages. `raftproof.checking.raft.fault_tolerance` builds its table from these searches. `has_live_quorum` says which
+survivors are enough while the members change.
 """
 
 from collections import deque

@@ -8,7 +8,7 @@ __all__ = ["MUTANTS", "ONLY_LIVENESS", "Mutant", "mutant_named"]
 
 
 def __getattr__(name: str) -> type:
-    """Return the class of a mutant, so that `--rules raftproof.checking.raft.mutants:ForgetLog` needs no other module."""
+    """Return a mutant, so that `--rules raftproof.checking.raft.mutants:ForgetLog` needs no other module."""
     for mutant in MUTANTS.values():
         if mutant.variant.__name__ == name:
             return mutant.variant

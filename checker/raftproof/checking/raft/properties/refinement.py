@@ -1,8 +1,8 @@
 """Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
 
 A step is recorded as in a trace (`raftimpl.common.trace`), and explained like a step of any other implementation
-(`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.checking.raft.properties.reads` validates the rounds
-of heartbeats that confirm them.
+(`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.checking.raft.properties.reads` validates the
+rounds of heartbeats that confirm them.
 
 Each step is validated alone, for one server. That is enough: the guard and the effect of an action of server n depend
 only on the state of server n and on sent messages, never on the absence of a message (except that a new message has a

@@ -4,7 +4,8 @@ To add a fault, write its coroutine, and take random choices only from `fault.am
 seed reproduces them. List it with a weight in `FAULT_KINDS`, or in `BASIC_FAULT_KINDS` if it needs only a
 `SimulatedCluster`; this changes the schedule of every seed. A fault may still be active when the faults of a run end,
 so `SimulatedCluster.end_faults` must reset any setting that it changes. If the fault can cause a new kind of bug, add a
-server with that bug to `raftproof.serving.torture.mutants`, and a row to tests/checker/serving/torture/test_simulation.py.
+server with that bug to `raftproof.serving.torture.mutants`, and a row to
+tests/checker/serving/torture/test_simulation.py.
 
 `processes.faults` defines the faults of real processes, and `library.faults` those that only concern the library.
 """
