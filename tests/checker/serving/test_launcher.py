@@ -5,7 +5,8 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from raftproof.launcher import ServerProcess, local_url
+
+from raftproof.serving.launcher import ServerProcess, local_url
 
 
 def test_a_local_server_is_not_asked_through_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
