@@ -15,11 +15,11 @@ from tests.conftest import ROOT
 PACKAGE = ROOT / "checker/raftproof"
 
 SCHEMAS: dict[str, tuple[str, tuple[type, ...]]] = {
-    "oracle/trace/trace.schema.json": (
+    "judging/trace/trace.schema.json": (
         f"A line of a trace in the format {FORMAT}: the first is a TraceHeader, the others are TraceSteps",
         (TraceHeader, TraceStep),
     ),
-    "history/formats/history.schema.json": (
+    "judging/history/formats/history.schema.json": (
         "A line of a history, as raftproof judge history --format json reads it",
         (JsonHeader, JsonEvent),
     ),

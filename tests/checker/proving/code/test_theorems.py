@@ -167,7 +167,7 @@ def test_the_proof_stops_at_the_first_refutation() -> None:
 def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     trees = [
         ast.parse(file.read_text())
-        for part in ("node", "server")
+        for part in ("node", "etcd")
         for file in (ROOT / "impl/raftimpl" / part).rglob("*.py")
     ]
     nodes = [node for tree in trees for node in ast.walk(tree)]
