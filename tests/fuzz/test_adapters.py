@@ -36,8 +36,8 @@ def test_saved_schedules(tmp_path: Path) -> None:
         file.write_bytes(data)
         reported(replay_schedule(ReferenceAdapter(), file))
 
-    standstill = recovered(responding("propose", {"steps": []})).findings[0].main.saved
-    samples = [msgspec.json.encode(saved) for saved in (two_leaders(), standstill)]
+    stall = recovered(responding("propose", {"steps": []})).findings[0].main.saved
+    samples = [msgspec.json.encode(saved) for saved in (two_leaders(), stall)]
     fuzz(replay, samples, (FormatError, AdapterError))
 
 

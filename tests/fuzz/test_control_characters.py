@@ -139,7 +139,7 @@ def adapter(monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", ["two-leaders", "standstill"])
+@pytest.mark.parametrize("name", ["two-leaders", "stall-with-loop"])
 def test_schedules(name: str, adapter: str, run: Run, tmp_path: Path) -> None:
     text = (DATA / "schedules" / f"{name}.json").read_text()
     run_on_hostile_copies(run, text, tmp_path / "schedule.json", "judge", "adapter", adapter, "--verbose", "--replay")

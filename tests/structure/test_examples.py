@@ -151,8 +151,8 @@ def compare_drawn(document: str, directory: Path, rewrite: bool) -> None:
     if document == "check":
         compare_picture(directory / "found", rewrite)
     if document == "adapter":
-        [saved] = (directory / "standstill").glob("finding-1-*.json")  # the neglect behind it is saved too
-        compare_themes("standstill", narrate_schedule(read_schedule(saved)), rewrite)
+        [saved] = (directory / "stall").glob("finding-1-*.json")  # the neglect behind it is saved too
+        compare_themes("stall", narrate_schedule(read_schedule(saved)), rewrite)
 
 
 def compare_picture(directory: Path, rewrite: bool) -> None:

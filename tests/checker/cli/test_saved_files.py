@@ -45,7 +45,7 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
         FileKind.COUNTEREXAMPLE: next(folder.glob("*safety.json")),
         FileKind.ITF: next(folder.glob("*.itf.json")),
         FileKind.REPORT: folder / "report",
-        FileKind.ADAPTER_SCHEDULE: ROOT / "tests/data/schedules/standstill.json",
+        FileKind.ADAPTER_SCHEDULE: ROOT / "tests/data/schedules/stall-with-loop.json",
         FileKind.THREADS_SCHEDULE: ROOT / "tests/data/go/figure-8.json",
         FileKind.TRACE: folder / "trace",
         FileKind.ETCD_TRACE: folder / "etcd",

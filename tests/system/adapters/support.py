@@ -79,7 +79,7 @@ def violated(judgement: AdapterJudgement | AdapterResult) -> set[str]:
 def assert_accepted_but_for_stalled_elections(judgement: AdapterJudgement) -> None:
     """Allow only the known bugs in which a membership change blocks all elections. Even short runs may find them."""
     for finding in judgement.findings:
-        assert (finding.kind, finding.main.symptom.detail) == ("standstill", "election"), str(judgement)
+        assert (finding.kind, finding.main.symptom.detail) == ("stall", "election"), str(judgement)
         assert {"a membership change", "joint consensus"}.intersection(finding.main.needs), str(judgement)
     assert judgement.findings or judgement.is_accepted, str(judgement)
 
@@ -89,7 +89,7 @@ def has_double_vote(judgement: AdapterJudgement) -> bool:
 
 
 def is_fault_found(judgement: AdapterJudgement) -> bool:
-    """Return whether a safety property or a guard is false. A standstill or a neglect could be the library's own."""
+    """Return whether a safety property or a guard is false. A stall or a neglect could be the library's own."""
     return bool(violated(judgement)) or not all(deviation.is_neglect for deviation in judgement.deviations)
 
 

@@ -52,7 +52,7 @@ def test_seeds_repeat_and_random_rounds_find_the_loop_of_snapshots(tmp_path: Pat
     schedules = [schedule for part, schedule in generated if part == RANDOM_ROUNDS]
     assert all(detailed_run(program, schedule) for schedule in schedules[:20])
     symptoms = (each.symptom for schedule in schedules for each in violations_in(program.run(schedule)))
-    assert Symptom("standstill", LIVENESS, SNAPSHOT_LOOP) in symptoms
+    assert Symptom("stall", LIVENESS, SNAPSHOT_LOOP) in symptoms
 
 
 def test_the_wrong_vote_without_raftproof(half_written_vote: Path) -> None:

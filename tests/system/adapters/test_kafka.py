@@ -35,7 +35,7 @@ def is_known_bug(found: reproductions.Reproduction) -> bool:
     symptom = found.symptom
     if symptom.kind == "panic":
         return any(text in found.violation.reason for text in KNOWN_FAILURES)
-    if (symptom.kind, symptom.detail) == ("standstill", "election"):
+    if (symptom.kind, symptom.detail) == ("stall", "election"):
         leaders = (step for step in found.saved.trace if step.state.role == "leader")
         return any(step.state.configuration and step.server not in step.state.configuration.voters for step in leaders)
     return not KNOWN_GUARDS.isdisjoint({symptom.rule, *found.guards})

@@ -26,7 +26,7 @@ def test_an_injected_fault_is_rejected() -> None:
 def test_a_cluster_with_bounded_logs_does_not_recover() -> None:
     bounded = adapter("simple_raft", "--bounded")
     judgement = assert_random_runs_find(lambda judgement: judgement.findings, bounded, fail_fast=True)
-    assert [finding.kind for finding in judgement.findings] == ["standstill"], str(judgement)
+    assert [finding.kind for finding in judgement.findings] == ["stall"], str(judgement)
 
 
 @pytest.mark.parametrize(("options", "writes"), [((), 10), (("--bounded",), 2)])

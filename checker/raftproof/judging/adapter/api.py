@@ -246,7 +246,7 @@ def replay_schedule(
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
         judgement = replace(judgement, open_conditions=(reason,))
-    elif saved.down is not None and run.cluster.violation and not run.standstill and judgement.verdict == "accept":
+    elif saved.down is not None and run.cluster.violation and not run.stall and judgement.verdict == "accept":
         judgement = replace(judgement, open_conditions=("a known finding has ended the recovery early",))
     elif (reason := run.cluster.abandoned_because) and judgement.verdict == "accept":
         judgement = replace(judgement, open_conditions=(f"the replay could not be finished: {reason}",))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Checks
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
-from raftproof.judging.adapter.recovery import FULL_PATIENCE, Standstill, recover
+from raftproof.judging.adapter.recovery import FULL_PATIENCE, Stall, recover
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import Message
 
@@ -25,18 +25,18 @@ class Schedule(NamedTuple):
 
 
 class FinishedRun(NamedTuple):
-    """A cluster at the end of a run. `standstill` describes the liveness violation if the cluster failed to recover."""
+    """A cluster at the end of a run. `stall` describes the liveness violation if the cluster failed to recover."""
 
     cluster: AdapterCluster
-    standstill: Standstill | None = None
+    stall: Stall | None = None
 
     @property
     def schedule(self) -> Schedule:
         """The schedule that reproduces this run. It omits the events that could not be executed."""
         events = tuple(self.cluster.events)
-        if self.standstill is None:
+        if self.stall is None:
             return Schedule(self.cluster.setup, events)
-        return Schedule(self.cluster.setup, events[: self.standstill.start], self.standstill.down)
+        return Schedule(self.cluster.setup, events[: self.stall.start], self.stall.down)
 
 
 def replay(
@@ -49,13 +49,13 @@ def replay(
 ) -> FinishedRun:
     """Replay `schedule` on a new cluster, up to the first violation. Raises the same errors as `AdapterCluster()`."""
     cluster = AdapterCluster(adapter, schedule.setup, checks)
-    standstill = None
+    stall = None
     with suppress(*END_OF_RUN):
         for _ in replayed_events(cluster, schedule.events):
             pass
         if schedule.down is not None:
-            standstill = recover(cluster, schedule.down, patience, tests_leader=tests_leader)
-    return FinishedRun(cluster, standstill)
+            stall = recover(cluster, schedule.down, patience, tests_leader=tests_leader)
+    return FinishedRun(cluster, stall)
 
 
 def impossible_events(schedule: Schedule, run: FinishedRun) -> int:

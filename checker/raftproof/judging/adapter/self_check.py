@@ -24,7 +24,7 @@ from raftproof.judging.adapter.protocol import (
     ask_adapter,
     failure_text,
 )
-from raftproof.judging.adapter.recovery import Standstill, recover
+from raftproof.judging.adapter.recovery import Stall, recover
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
 from raftproof.judging.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
 from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
@@ -55,7 +55,7 @@ def expect(condition: object, otherwise: str, error: type[Exception] = WrongAnsw
 class CheckedCluster(AdapterCluster):
     """A cluster that raises WrongAnswerError for a violation, and InconclusiveError for an unsupported request."""
 
-    standstill: Standstill | None = None
+    stall: Stall | None = None
 
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
         is_executed = super().execute(event, extra)
@@ -74,7 +74,7 @@ class CheckedCluster(AdapterCluster):
         return self.steps[before:]
 
     def expect_recovery(self, otherwise: str) -> None:
-        self.standstill = recover(self, tests_leader=False)
+        self.stall = recover(self, tests_leader=False)
         expect(self.violation is None, f"{otherwise}: {self.violation and self.violation.reason}")
 
 
@@ -110,7 +110,7 @@ class QuestionScripts:
 
     def violating_schedule(self) -> Schedule | None:
         cluster = self.latest
-        return FinishedRun(cluster, cluster.standstill).schedule if cluster and cluster.violation else None
+        return FinishedRun(cluster, cluster.stall).schedule if cluster and cluster.violation else None
 
     def committed(self, setup: ClusterSetup | None = None) -> CheckedCluster:
         cluster = self.begin(setup)

@@ -13,7 +13,7 @@ from raftproof.judging.judgement import Judgement, with_gaps
 FINDING_NOUNS: Mapping[FaultClass, str] = {
     "safety": "safety violation",
     "panic": "failure",
-    "standstill": "liveness violation",
+    "stall": "liveness violation",
     "adapter": "adapter fault",
     "deviation": "deviation",
 }
@@ -99,5 +99,5 @@ class SuiteJudgement(Judgement, Generic[R]):
         yield from self.further_condition_lines()
         for number, finding in enumerate(self.findings, 1):
             # The title of a liveness violation would repeat the beginning of its reason.
-            title = FINDING_NOUNS[finding.kind] if finding.kind == "standstill" else finding.title
+            title = FINDING_NOUNS[finding.kind] if finding.kind == "stall" else finding.title
             yield f"  {number}. {title}: {finding.main.violation.reason}"

@@ -92,7 +92,7 @@ class Finding(Generic[R]):
             return f"{'unsafe' if self.is_unsafe else 'harmless'} deviation: {self.rule}"
         if self.kind == "adapter":
             return "no response in time" if self.rule == TIMELY_RESPONSES else "a response does not fit the protocol"
-        if self.kind == "standstill":
+        if self.kind == "stall":
             return f"liveness violation: {self.main.unmet_goal}"
         return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
 
@@ -109,10 +109,10 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
         for guard in key if isinstance(key, frozenset) else ():
             owners.setdefault(guard, key)
     listed = set(owners)
-    # A deviation that precedes a standstill or a panic is probably the same bug. That is not certain, so its own
+    # A deviation that precedes a stall or a panic is probably the same bug. That is not certain, so its own
     # schedule stays in the report, as a variant.
     for key, group in groups.items():
-        for guard in group[0].guards if group[0].symptom.kind in ("panic", "standstill") else ():
+        for guard in group[0].guards if group[0].symptom.kind in ("panic", "stall") else ():
             owners.setdefault(guard, key)
     for each in ordered[len(violations) :]:
         guard = each.symptom.rule
@@ -142,14 +142,14 @@ def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
     kind = get_args(FaultClass).index(reproduction.symptom.kind)
     effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
     # A stall has only suspects, so having fewer of them does not make up for a schedule that nobody can read.
-    is_long_stall = reproduction.symptom.kind == "standstill" and reproduction.length > MAX_READABLE_REQUESTS
+    is_long_stall = reproduction.symptom.kind == "stall" and reproduction.length > MAX_READABLE_REQUESTS
     return kind, not reproduction.is_repeated, is_long_stall, len(reproduction.guards), effort
 
 
 def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:
     """Return the fewest of a reproduction's guards that are known to cause a safety violation; else its symptom.
 
-    A standstill needs no deviation. Nor does a panic, which is taken for the effect of a known cause only if it never
+    A stall needs no deviation. Nor does a panic, which is taken for the effect of a known cause only if it never
     occurs without one.
     """
     known = [other for other in others if other.symptom.kind == "safety" and other.guards]
@@ -189,7 +189,7 @@ def finding_of(group: Sequence[R], key: Hashable) -> Finding[R]:
     for each in sorted(group, key=lambda each: (len(each.needs), each.length)):
         is_caused_alike = each.symptom.kind not in VIOLATIONS or each.guards <= main.guards
         alike = [other for other in kept if other.symptom.broad == each.symptom.broad]
-        if each.symptom.kind == "standstill":  # stalls that neglect different duties are probably different bugs
+        if each.symptom.kind == "stall":  # stalls that neglect different duties are probably different bugs
             alike = [other for other in alike if neglects_in(other) == neglects_in(each)]
         if not alike or (is_caused_alike and not any(set(other.needs) <= set(each.needs) for other in alike)):
             kept.append(each)

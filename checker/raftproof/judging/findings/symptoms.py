@@ -6,10 +6,10 @@ from typing import Literal, NamedTuple
 from raftproof.common.wording import printable
 from raftproof.oracle.steps import Role
 
-FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
+FaultClass = Literal["safety", "panic", "stall", "adapter", "deviation"]
 """In the order of a report. The first three reject an implementation."""
 
-VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
+VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "stall")
 
 REPLAY = "the replay"
 """The `found_by` of a schedule that the user has given."""
@@ -53,7 +53,7 @@ class Symptom(NamedTuple):
     rule: str
     """The violated property, or the false guard."""
     detail: str = ""
-    """The unmet goal of a standstill, or the text of a panic without its numbers."""
+    """The unmet goal of a stall, or the text of a panic without its numbers."""
     deviation: DeviationKind | None = None
 
     @property

@@ -135,7 +135,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
         yield ReportRow("involves", listed(found.needs))
     if difference := difference_from_entries(found, judgement):
         yield ReportRow("new", difference)
-    if found.symptom.kind == "standstill":
+    if found.symptom.kind == "stall":
         yield ReportRow("time", OWN_TIMERS if found.has_ticks else FIRED_TIMERS)
     setup = found.saved.schedule.setup
     limit = ", one entry per message" if setup.options.batch == 1 else ""
@@ -206,7 +206,7 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
 
 def reason_of(found: Reproduction) -> str:
     violation = found.violation
-    if found.symptom.kind == "standstill":
+    if found.symptom.kind == "stall":
         down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
         return f"{violation.rule} is violated: with {down} down, {violation.reason}"
     return f"{violation.rule}: {violation.reason}" if is_guard(found) else violation.reason

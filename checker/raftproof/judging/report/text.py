@@ -87,7 +87,7 @@ def list_lines(report: FindingsReport) -> Iterator[str]:
         yield "Findings, the most severe first:"
     for finding in report.findings:
         # Without a cause, only the symptom connects the variants, so they may be other bugs.
-        may_differ = finding.variants and finding.kind in ("panic", "standstill")
+        may_differ = finding.variants and finding.kind in ("panic", "stall")
         variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
         yield from wrapped(f"{finding.main.title} ({finding.main.outline}{variants})", f"{finding.number:3}. ")
 

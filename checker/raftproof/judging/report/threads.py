@@ -81,7 +81,7 @@ def title_of(found: RunReproduction) -> str:
         return f"a server fails at {found.found.place}" if found.found.place else "a server fails"
     return (
         f"liveness violation: {symptom.detail}"
-        if symptom.kind == "standstill"
+        if symptom.kind == "stall"
         else Finding(found).title + (symptom.detail and f": {symptom.detail}")
     )
 

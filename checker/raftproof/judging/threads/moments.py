@@ -57,7 +57,7 @@ class ServerMoment:
         place: The line before which the state has changed.
         is_guessed: Whether it may have had another input. Then a deviation in it says nothing.
         count: The number of similar moments for which it stands in a timeline.
-        repeats: Whether it stands for the calls that repeat in a standstill.
+        repeats: Whether it stands for the calls that repeat in a stall.
     """
 
     position: int

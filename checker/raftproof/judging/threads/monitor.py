@@ -36,9 +36,9 @@ class RunViolation(NamedTuple):
     reason: str
     witnesses: tuple[int, ...]
     servers: tuple[int, ...] = ()
-    """For a standstill: the servers that do not recover."""
+    """For a stall: the servers that do not recover."""
     unmet_goal: str = ""
-    """For a standstill: what failed to happen, such as "no leader is elected"."""
+    """For a stall: what failed to happen, such as "no leader is elected"."""
     place: str = ""
     """For a panic: the file and line, if they are known."""
 
@@ -271,5 +271,5 @@ class RunMonitor:
             goal = SNAPSHOT_LOOP
         violated = properties.AVAILABILITY if recovery.servers and goal != DEADLOCK else properties.LIVENESS
         reason = f"{text} in {(event.time - recovery.time) // SECOND} s without faults"
-        symptom = Symptom("standstill", violated.name, goal)
+        symptom = Symptom("stall", violated.name, goal)
         yield RunViolation(symptom, reason, (self._recovery, position), tuple(locked or behind), unmet_goal=text)

@@ -196,7 +196,7 @@ def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -
     best = next(filter(None, (repeated(program, each, candidate) for each in earlier)), None)
     if best and best.schedule == smaller[-1]:
         others = shrinker.with_other_seeds(SEEDS_FOR_A_SHORT_TIMELINE, max_work // 8)
-        count = 1 if candidate.symptom.kind == "standstill" else MAX_TIMELINES  # its run is long
+        count = 1 if candidate.symptom.kind == "stall" else MAX_TIMELINES  # its run is long
         found = filter(None, (repeated(program, each, candidate) for each in islice(others, count)))
         best = min([best, *found], key=lambda each: (len(each.harsh_needs), each.length))
     return best and replace(best, original_size=candidate.schedule.size)

@@ -31,7 +31,7 @@ OTHER_SEEDS = 4
 """So many are tried for each simpler schedule."""
 
 SHORT_RECOVERY = 9 * SECOND
-"""A standstill is expensive to watch. So attempts give up sooner, and their results must be confirmed."""
+"""A stall is expensive to watch. So attempts give up sooner, and their results must be confirmed."""
 
 
 def pinned(run: SimulatedRun, end: int) -> FaultSchedule:

@@ -108,10 +108,10 @@ def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], se
     totals = RunTotals()
     for seed in takewhile(lambda _: not plan.is_late, seeds):
         part, schedule = schedule_for(seed, plan.ingredients, plan.servers)
-        # A standstill is expensive to watch, and may be frequent. Only one of a new kind is watched to its end.
+        # A stall is expensive to watch, and may be frequent. Only one of a new kind is watched to its end.
         run = program.run(with_recoveries(schedule, SHORT_RECOVERY))
         violations = violations_in(run)
-        if any(each.symptom.kind == "standstill" and each.symptom not in known for each in violations):
+        if any(each.symptom.kind == "stall" and each.symptom not in known for each in violations):
             totals.work += run.work
             run = program.run(schedule)
             violations = violations_in(run)

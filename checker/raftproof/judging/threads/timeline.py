@@ -28,8 +28,8 @@ def shown_moments(
     """Return the moments that lead to a violation: faults, won elections, and changes of logs and commit indexes."""
     moments = [each for each in moments if each.position <= violation.position]
     witnesses = [each for each in moments if each.position in violation.witnesses and not each.input]
-    if violation.symptom.kind == "standstill":
-        shown = list(of_standstill(moments, violation, causes, is_readable))
+    if violation.symptom.kind == "stall":
+        shown = list(of_stall(moments, violation, causes, is_readable))
         return summarized(with_timeouts(shown, moments), causes, moments)
     chosen = {*notable(moments, is_readable), *causes, *(last_commit(moments, each) for each in witnesses)}
     chosen |= {shown_as(moments, each) for each in witnesses}
@@ -206,10 +206,10 @@ def without_idle_partitions(shown: Sequence[ServerMoment]) -> list[ServerMoment]
     return kept
 
 
-def of_standstill(
+def of_stall(
     moments: Sequence[ServerMoment], violation: RunViolation, causes: Collection[ServerMoment], is_readable: bool
 ) -> Iterator[ServerMoment]:
-    """Yield the way into a standstill, the beginning of the recovery, the calls that repeat, and blocked goroutines."""
+    """Yield the way into a stall, the beginning of the recovery, the calls that repeat, and blocked goroutines."""
     start = violation.witnesses[0]
     changes = list(notable(moments, is_readable))
     yield from causes

@@ -87,7 +87,7 @@ def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[R
 
 
 def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
-    """Leave out a standstill of a majority if all servers have the same one: that says more."""
+    """Leave out a stall of a majority if all servers have the same one: that says more."""
 
     def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
         rules = (found.symptom.rule, other.symptom.rule)

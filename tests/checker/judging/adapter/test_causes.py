@@ -126,7 +126,7 @@ def test_all_formats_number_the_steps_alike(tmp_path: Path) -> None:
 
 
 def test_a_schedule_of_an_earlier_version_is_still_told() -> None:
-    saved = read_schedule(ROOT / "tests/data/schedules/standstill.json")
+    saved = read_schedule(ROOT / "tests/data/schedules/stall-with-loop.json")
     narration = narrate_schedule(saved)
     assert saved.story is None
     assert narration.steps[0].text == "starts an election for term 1"

@@ -105,23 +105,23 @@ GROUPS = {
     "an unrelated deviation": ([("deviation", "b", "b"), ("safety", "A", "a")], [["A"], ["b"]]),
     "a deviation after another": ([("deviation", "a", "a"), ("deviation", "b", "ab")], [["a", "b"]]),
     "the same panic twice": ([("panic", "P", "", "x"), ("panic", "P", "", "x")], [["P"]]),
-    "a standstill after a deviation": ([("deviation", "a", "a"), ("standstill", "L", "a")], [["L", "a"]]),
+    "a stall after a deviation": ([("deviation", "a", "a"), ("stall", "L", "a")], [["L", "a"]]),
     "a panic after a deviation": ([("deviation", "a", "a"), ("panic", "P", "a", "x")], [["P", "a"]]),
-    "a standstill that needs no deviation": (
-        [("deviation", "a", "a"), ("standstill", "L", "a"), ("standstill", "L")],
+    "a stall that needs no deviation": (
+        [("deviation", "a", "a"), ("stall", "L", "a"), ("stall", "L")],
         [["L"], ["a"]],
     ),
     "two panics": ([("panic", "P", "", "x"), ("panic", "P", "", "y")], [["P"], ["P"]]),
     "a panic that needs no guard": ([("panic", "P", "a", "x"), ("panic", "P", "", "x")], [["P"]]),
-    "a standstill after a bug": ([("safety", "A", "a"), ("standstill", "L", "a", "read")], [["A"], ["L"]]),
+    "a stall after a bug": ([("safety", "A", "a"), ("stall", "L", "a", "read")], [["A"], ["L"]]),
     "a second bug beside a frequent one": (
         [("safety", "A", "a"), ("safety", "B", "ab"), ("deviation", "b", "b")],
         [["A"], ["B"]],
     ),
-    "two standstills": ([("standstill", "A", "", "election"), ("standstill", "L", "", "read")], [["A"], ["L"]]),
+    "two stalls": ([("stall", "A", "", "election"), ("stall", "L", "", "read")], [["A"], ["L"]]),
     "other circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "s")], [["A", "A"]]),
     "more circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "rs")], [["A"]]),
-    "the most severe first": ([("standstill", "L"), ("panic", "P"), ("safety", "A")], [["A"], ["P"], ["L"]]),
+    "the most severe first": ([("stall", "L"), ("panic", "P"), ("safety", "A")], [["A"], ["P"], ["L"]]),
 }
 """The arguments of some reproductions, and the rules of each finding's reproductions."""
 
@@ -132,9 +132,9 @@ def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, 
     assert [[each.symptom.rule for each in finding.reproductions] for finding in findings] == rules
 
 
-def test_a_deviation_names_the_standstill_that_follows_it() -> None:
+def test_a_deviation_names_the_stall_that_follows_it() -> None:
     deviation = found("deviation", "a", "a")
-    findings = merge_findings([deviation, found("standstill", "L", "a")])
+    findings = merge_findings([deviation, found("stall", "L", "a")])
     rows = dict(deviation_facts(deviation, AdapterJudgement("", 0, "", "", findings=tuple(findings))))
     assert rows["unsafe"].endswith("the deviation precedes finding 1")
 
@@ -171,7 +171,7 @@ def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
 
 
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:
-    (finding,) = merge_findings([replace(found("standstill", "Liveness"), unmet_goal="1 stays in joint consensus")])
+    (finding,) = merge_findings([replace(found("stall", "Liveness"), unmet_goal="1 stays in joint consensus")])
     assert finding.title == "liveness violation: 1 stays in joint consensus"
 
 

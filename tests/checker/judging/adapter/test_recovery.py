@@ -1,4 +1,4 @@
-"""A library that stops is a standstill. One that is only slow, or that has no quorum, is not."""
+"""A library that stops is a stall. One that is only slow, or that has no quorum, is not."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -67,12 +67,12 @@ def test_a_recovery_restarts_servers_and_ends_when_all_have_a_new_entry() -> Non
 
 
 def test_a_server_that_is_down_gets_no_event() -> None:
-    cluster, standstill = replay(ReferenceAdapter(), IDLE._replace(down=("1",)))
-    assert standstill is None
+    cluster, stall = replay(ReferenceAdapter(), IDLE._replace(down=("1",)))
+    assert stall is None
     assert {event.server for event in cluster.events} == {"2", "3"}
 
 
-# Standstills
+# Stalls
 
 
 class IgnoresRejections(Raft):
@@ -95,7 +95,7 @@ def in_joint_consensus() -> FinishedRun:
     return after(script, ReferenceAdapter(NeverLeavesJointConsensus))
 
 
-STANDSTILLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
+STALLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
     "election": (lambda: replay(responding("timeout", {"steps": []}), IDLE), "Availability", "no leader is elected"),
     "commit": (lambda: replay(responding("propose", {"steps": []}), IDLE), "Availability", "leader 1 commits no write"),
     "catch-up": (
@@ -115,15 +115,15 @@ STANDSTILLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
 }
 
 
-@pytest.mark.parametrize("goal", STANDSTILLS)
+@pytest.mark.parametrize("goal", STALLS)
 def test_each_goal_can_be_missed(goal: str) -> None:
-    run, rule, reason = STANDSTILLS[goal]
-    cluster, standstill = run()
-    assert standstill is not None
-    assert (standstill.goal, cluster.violation.rule) == (goal, rule)
+    run, rule, reason = STALLS[goal]
+    cluster, stall = run()
+    assert stall is not None
+    assert (stall.goal, cluster.violation.rule) == (goal, rule)
     assert reason in cluster.violation.reason
-    assert standstill.start <= standstill.loop.start
-    assert len(standstill.loop) <= MAX_LOOP_EVENTS
+    assert stall.start <= stall.loop.start
+    assert len(stall.loop) <= MAX_LOOP_EVENTS
 
 
 class StopsAfterOneWrite(ReferenceServer):
@@ -139,7 +139,7 @@ class StopsAfterOneWrite(ReferenceServer):
 
 
 def test_a_stall_of_replication_is_not_taken_for_a_stall_of_reads() -> None:
-    assert replay(Cluster("", partial(StopsAfterOneWrite, Raft)), IDLE, patience=1).standstill.goal == "catch-up"
+    assert replay(Cluster("", partial(StopsAfterOneWrite, Raft)), IDLE, patience=1).stall.goal == "catch-up"
 
 
 class WaitsForAll(Raft):
@@ -147,9 +147,9 @@ class WaitsForAll(Raft):
         return voters
 
 
-def test_a_standstill_may_need_a_server_that_is_down() -> None:
-    assert replay(ReferenceAdapter(WaitsForAll), IDLE).standstill is None
-    assert replay(ReferenceAdapter(WaitsForAll), IDLE._replace(down=("2",))).standstill.down == ("2",)
+def test_a_stall_may_need_a_server_that_is_down() -> None:
+    assert replay(ReferenceAdapter(WaitsForAll), IDLE).stall is None
+    assert replay(ReferenceAdapter(WaitsForAll), IDLE._replace(down=("2",))).stall.down == ("2",)
 
 
 @pytest.mark.thorough
@@ -163,13 +163,13 @@ class ReadsWaitForAll(Raft):
         return all(state.acked_round[peer] >= read.read_round for peer in self.peers(state))
 
 
-def test_a_state_machine_that_gets_no_entries_is_a_standstill() -> None:
-    assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).standstill.goal == "apply"
+def test_a_state_machine_that_gets_no_entries_is_a_stall() -> None:
+    assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).stall.goal == "apply"
 
 
 def test_reads_must_be_answered_while_a_minority_is_down() -> None:
-    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE).standstill is None
-    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE._replace(down=("3",))).standstill.goal == "read"
+    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE).stall is None
+    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE._replace(down=("3",))).stall.goal == "read"
 
 
 def test_a_replay_without_heartbeats_is_no_accept() -> None:
@@ -179,15 +179,15 @@ def test_a_replay_without_heartbeats_is_no_accept() -> None:
 
 def test_the_suite_tries_recoveries_without_a_minority() -> None:
     judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
-    assert judgement.findings[0].kind == "standstill"
+    assert judgement.findings[0].kind == "stall"
     assert len(judgement.findings[0].main.saved.down) == 1
     assert f"1. liveness violation: {judgement.findings[0].main.violation.reason}" in str(judgement)
 
 
 @pytest.mark.parametrize(("servers", "down"), [(3, "12"), (4, "12"), (2, "1"), (1, "1")])
 def test_no_recovery_is_owed_without_a_quorum(servers: int, down: str) -> None:
-    cluster, standstill = replay(ReferenceAdapter(), Schedule(ClusterSetup().resized(servers), (), tuple(down)))
-    assert (standstill, cluster.violation) == (None, None)
+    cluster, stall = replay(ReferenceAdapter(), Schedule(ClusterSetup().resized(servers), (), tuple(down)))
+    assert (stall, cluster.violation) == (None, None)
 
 
 def test_no_recovery_is_owed_without_a_quorum_of_an_uncommitted_configuration() -> None:
@@ -195,8 +195,8 @@ def test_no_recovery_is_owed_without_a_quorum_of_an_uncommitted_configuration() 
         leave_one_behind(cluster)
         cluster.ask("change", "1", member="3", to="removed")
 
-    cluster, standstill = after(remove_a_follower, ReferenceAdapter(), down="2")
-    assert (standstill, cluster.violation) == (None, None)
+    cluster, stall = after(remove_a_follower, ReferenceAdapter(), down="2")
+    assert (stall, cluster.violation) == (None, None)
 
 
 def test_endless_messages_end_the_recovery() -> None:
@@ -210,7 +210,7 @@ def test_endless_messages_end_the_recovery() -> None:
         return {"steps": [{"server": "1", "event": "other", "state": state, "sends": [message]}]}
 
     schedule = Schedule(ClusterSetup().resized(1), (), ())
-    assert replay(Changed(chatter), schedule, patience=1).standstill.goal == "election"
+    assert replay(Changed(chatter), schedule, patience=1).stall.goal == "election"
 
 
 def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -227,7 +227,7 @@ def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPat
     assert recover(cluster, down=["3"], patience=1) is None
 
 
-def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
+def test_a_saved_stall_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     file = tmp_path / "found.json"
     saved = replayed(adapter, after(leave_one_behind, adapter).schedule).findings[0].main.saved
@@ -242,7 +242,7 @@ def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) 
 
 
 @pytest.mark.thorough
-def test_a_standstill_is_shrunk() -> None:
+def test_a_stall_is_shrunk() -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     run = after(leave_one_behind, adapter)
     found = reproduce(adapter, run, violation_symptom(run))
@@ -311,7 +311,7 @@ HABITS: dict[str, Callable[[Host], ReferenceServer]] = {
 @pytest.mark.parametrize("down", ["", "1", "2"])
 @pytest.mark.parametrize("script", [leave_one_behind, leave_two_leaders])
 @pytest.mark.parametrize("habit", HABITS)
-def test_a_habit_is_no_standstill(habit: str, script: Script, down: str) -> None:
+def test_a_habit_is_no_stall(habit: str, script: Script, down: str) -> None:
     cluster = after(script, Cluster(habit, HABITS[habit]), down).cluster
     assert cluster.violation is None
     live = [server for server in cluster.servers if server not in down]
@@ -377,7 +377,7 @@ class ResendsOnlyAfterAWrite(ReferenceServer):
 
 
 def test_a_follower_must_catch_up_without_a_new_write() -> None:
-    assert after(leave_one_behind, Cluster("lazy", partial(ResendsOnlyAfterAWrite, Raft))).standstill.goal == "catch-up"
+    assert after(leave_one_behind, Cluster("lazy", partial(ResendsOnlyAfterAWrite, Raft))).stall.goal == "catch-up"
 
 
 def test_a_sticky_leader_of_an_old_term_gets_heartbeats() -> None:

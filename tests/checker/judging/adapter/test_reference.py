@@ -71,7 +71,7 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
 def test_an_adapter_that_does_nothing_is_rejected(change: Any, goal: str) -> None:
     judgement = sampled(Changed(change), 100, fail_fast=True)
     assert judgement.verdict == "reject"
-    assert judgement.findings[0].main.symptom[:3] == ("standstill", "Availability", goal)
+    assert judgement.findings[0].main.symptom[:3] == ("stall", "Availability", goal)
 
 
 def test_an_adapter_that_cannot_crash_within_a_step_crashes_after_it() -> None:

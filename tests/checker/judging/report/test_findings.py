@@ -66,7 +66,7 @@ def test_the_text_has_no_control_characters_of_a_library() -> None:
         (lambda: replayed(responding("timeout", {}), ONE_TIMEOUT), 0, 2),
         (lambda: sampled(ReferenceAdapter(), 10, servers=1), 0, 0),
     ],
-    ids=["violation", "panic", "standstill", "invalid response", "accept"],
+    ids=["violation", "panic", "stall", "invalid response", "accept"],
 )
 def test_junit_has_a_test_for_the_verdict_and_for_each_finding(
     judge: Callable[[], AdapterJudgement], failures: int, errors: int

@@ -51,7 +51,7 @@ class FaultPattern(NamedTuple):
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
     """Return the pattern of a fault whose schedule consists of the first `length` events of a run."""
     executed = run.cluster.executed[:length]
-    down = run.standstill.down if run.standstill and not symptom.deviation else None
+    down = run.stall.down if run.stall and not symptom.deviation else None
     needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
     if symptom.kind == "panic":  # one assertion may catch many bugs, but no argument tells which deviation led there
         unsafe = (deviation for event in executed for deviation in event.deviations if deviation.is_unsafe)
@@ -60,13 +60,13 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
 
 
 def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
-    cluster, standstill = run
+    cluster, stall = run
     if symptom.deviation:
         return [place_of(symptom.deviation)]
-    if standstill:
-        cause = [standstill.obstacle] if standstill.obstacle else []
-        if standstill.cause and standstill.cause.is_promised:
-            duty = standstill.cause.duty.name
+    if stall:
+        cause = [stall.obstacle] if stall.obstacle else []
+        if stall.cause and stall.cause.is_promised:
+            duty = stall.cause.duty.name
             cause.append(SAME_DUTY_WITHOUT_TICKS.get(duty, duty))
         return cause
     last_step = deviation_kind(symptom.rule, [cluster.start, *cluster.executed][-1])

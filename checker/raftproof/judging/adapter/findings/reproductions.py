@@ -17,7 +17,7 @@ from raftproof.judging.adapter.findings.patterns import FaultPattern, deviation_
 from raftproof.judging.adapter.findings.saved import Mark, SavedSchedule, saved_schedule
 from raftproof.judging.adapter.findings.story import StoryStep, story_of
 from raftproof.judging.adapter.protocol import Adapter, StackFrame
-from raftproof.judging.adapter.recovery import GOALS_OF_A_LEADER, Standstill
+from raftproof.judging.adapter.recovery import GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.judging.adapter.shrinking import complexity, shrunk, without_clocks
 from raftproof.judging.findings.budget import LimitReachedError
@@ -40,10 +40,10 @@ class Reproduction:
 
     Attributes:
         violation: The violated property; for a deviation, the false guard.
-        causes: The deviations that a safety violation depends on, or the neglected duty that explains a standstill.
+        causes: The deviations that a safety violation depends on, or the neglected duty that explains a stall.
             For all faults but safety violations, also the earlier deviations that are only suspects.
         needs: The ingredients of the schedule, such as "a restart".
-        saved: The schedule and its steps. For a standstill, the steps include the recovery.
+        saved: The schedule and its steps. For a stall, the steps include the recovery.
         pattern: What identifies the fault.
         found_by: The part of the suite.
         original_length: The number of events before shrinking; None if it was not shrunk.
@@ -134,8 +134,8 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     violation = run.cluster.violation
     if violation is None:
         return None
-    if run.standstill is not None:
-        return Symptom("standstill", violation.rule, run.standstill.goal)
+    if run.stall is not None:
+        return Symptom("stall", violation.rule, run.stall.goal)
     if violation.rule in (VALID_RESPONSES, TIMELY_RESPONSES):
         return Symptom("adapter", violation.rule)
     if violation.rule == properties.NO_PANIC.name:
@@ -181,7 +181,7 @@ def shrunk_reproduction(
     avoided = [
         other for other in known if other.symptom == found.pattern.symptom and not found.pattern.find_match([other])
     ]
-    keeps_pattern |= found.symptom.kind == "standstill"
+    keeps_pattern |= found.symptom.kind == "stall"
     attempts = ShrinkAttempts(adapter, found, max_requests, must_stop, avoided, keeps_pattern)
     original = found.saved.schedule
     with suppress(*END_OF_RUN):
@@ -216,7 +216,7 @@ class ShrinkAttempts:
         if self.is_spent():
             raise LimitReachedError
         symptom = self.found.symptom
-        has_guards = symptom.kind != "standstill" and symptom.rule not in DUTIES
+        has_guards = symptom.kind != "stall" and symptom.rule not in DUTIES
         needs_guards = has_guards and (symptom.deviation or self.avoided or self.keeps_pattern)
         checks: Checks = "specification" if needs_guards else "properties"
         try:
@@ -266,7 +266,7 @@ class ShrinkAttempts:
 def find_turning_point(run: FinishedRun) -> int | None:
     """Return the number of the request that makes a cluster stall, by replaying the prefixes of its schedule.
 
-    Returns None if the run has no standstill, or if the cluster stalls without any request.
+    Returns None if the run has no stall, or if the cluster stalls without any request.
     """
     schedule = run.schedule
 
@@ -276,7 +276,7 @@ def find_turning_point(run: FinishedRun) -> int | None:
 
     recovering, stalling = 0, len(schedule.events)
     with suppress(*END_OF_RUN):
-        if run.standstill is not None and stalling and not stalls(0):
+        if run.stall is not None and stalling and not stalls(0):
             length = stalling - 1  # in a shrunk schedule, it is nearly always the last request
             while recovering < length:
                 recovering, stalling = (recovering, length) if stalls(length) else (length, stalling)
@@ -294,8 +294,8 @@ def reproduction_of(
         run = FinishedRun(cluster)
         end = next(end for found, end in deviation_symptoms(cluster) if found == symptom)
     else:
-        end = run.standstill.loop.stop if run.standstill else len(cluster.executed)
-    story = story_of(cluster, end, run.standstill)
+        end = run.stall.loop.stop if run.stall else len(cluster.executed)
+    story = story_of(cluster, end, run.stall)
     if symptom.kind == "deviation":  # the request may have further steps
         last = next(step for step in reversed(story) if symptom.rule in (each.guard for each in step.deviations))
         story = story[: story.index(last) + 1]
@@ -303,37 +303,35 @@ def reproduction_of(
     else:
         assert cluster.violation is not None
         violation = cluster.violation
-    standstill = run.standstill
+    stall = run.stall
     is_safety = symptom.kind == "safety"
-    causes = causes_of(symptom.rule, story, cluster.can) if is_safety else suspects_in(story, symptom, standstill)
+    causes = causes_of(symptom.rule, story, cluster.can) if is_safety else suspects_in(story, symptom, stall)
     marks = marks_in(story, symptom, causes)
     turning_point = None
     if turning_request:  # after idle ticks, the next step shows their effect
         turning_point = next((step.number for step in story if step.request >= turning_request), None)
         marks[turning_point or 0].append(TURNING_POINT)
-    length = standstill.start if standstill else end
+    length = stall.start if stall else end
     return Reproduction(
         symptom,
-        violation if standstill else replace(violation, where=f"step {story[-1].number:,}"),
+        violation if stall else replace(violation, where=f"step {story[-1].number:,}"),
         causes,
         tuple(sorted(ingredients_of(cluster.setup, cluster.executed[:length], run.schedule.down))),
         saved_schedule(run, end, violation, story, marks),
         pattern_of(run, symptom, length),
         found_by,
-        unmet_goal=standstill.unmet_goal if standstill else "",
+        unmet_goal=stall.unmet_goal if stall else "",
         turning_point=turning_point,
         traceback=cluster.traceback if symptom.kind == "panic" else (),
-        obstacle=standstill.obstacle if standstill else "",
+        obstacle=stall.obstacle if stall else "",
         has_ticks=cluster.has_ticks,
         promises=cluster.promises,
     )
 
 
-def suspects_in(
-    story: Sequence[StoryStep], symptom: Symptom, standstill: Standstill | None
-) -> tuple[DeviatingStep, ...]:
+def suspects_in(story: Sequence[StoryStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
     """Return the first step with each deviation that may explain a fault other than a safety violation."""
-    neglect = standstill.cause if standstill else None
+    neglect = stall.cause if stall else None
 
     def is_suspect(step: StoryStep, deviation: Deviation) -> bool:
         if not may_affect(deviation, symptom.rule):
@@ -342,8 +340,8 @@ def suspects_in(
             return step is story[-1] or (deviation.is_unsafe and step.server == story[-1].server)
         if deviation.is_neglect:
             return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
-        if standstill:  # even a step that is harmless for safety can keep a cluster from recovering
-            return step.request > standstill.start and neglect is None
+        if stall:  # even a step that is harmless for safety can keep a cluster from recovering
+            return step.request > stall.start and neglect is None
         return symptom.kind != "adapter" and deviation.is_unsafe
 
     first: dict[str, DeviatingStep] = {}

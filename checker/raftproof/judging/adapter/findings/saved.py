@@ -126,7 +126,7 @@ def saved_schedule(
     run: FinishedRun, end: int, violation: Violation, story: Sequence[StoryStep], marks: Mapping[int, Sequence[Mark]]
 ) -> SavedSchedule:
     """Return the first `end` events of a run, with their story and the marks of its steps."""
-    cluster, standstill = run
+    cluster, stall = run
     setup = cluster.setup
     requests = [*cluster.request_counts, len(cluster.requests)][end]
     has_failed = violation.rule in FAILURE_RULES
@@ -149,9 +149,9 @@ def saved_schedule(
         promises=setup.promises,
         requests=tuple(cluster.requests[:requests]),
         story=tuple(steps),
-        down=standstill.down if standstill else None,
-        recovery_start=steps_until(story, standstill.start) if standstill else None,
-        loop_start=steps_until(story, standstill.loop.start) if standstill else None,
+        down=stall.down if stall else None,
+        recovery_start=steps_until(story, stall.start) if stall else None,
+        loop_start=steps_until(story, stall.loop.start) if stall else None,
     )
 
 

@@ -11,7 +11,7 @@ from itertools import count
 from typing import NamedTuple
 
 from raftproof.judging.adapter.cluster import NEW_SERVER, AdapterCluster, Executed
-from raftproof.judging.adapter.recovery import Standstill
+from raftproof.judging.adapter.recovery import Stall
 from raftproof.judging.judgement import Deviation
 from raftproof.oracle.steps import InstallSnapshot, Message, TracedEntry, TraceState, TraceStep
 
@@ -72,7 +72,7 @@ def logs_after(steps: Iterable[TraceStep]) -> Iterator[Log]:
         yield log
 
 
-def story_of(cluster: AdapterCluster, requests: int, standstill: Standstill | None = None) -> list[StoryStep]:
+def story_of(cluster: AdapterCluster, requests: int, stall: Stall | None = None) -> list[StoryStep]:
     """Return the story of the first requests of a run. It begins with the steps that have the number 0."""
     story: list[StoryStep] = []
     reported = enumerate(zip(cluster.steps, logs_after(cluster.steps), strict=True))
@@ -80,7 +80,7 @@ def story_of(cluster: AdapterCluster, requests: int, standstill: Standstill | No
     logs: dict[str, Log] = {}
     idle_ticks: Counter[str] = Counter()
     numbers = count(1)
-    cause = standstill.cause if standstill else None
+    cause = stall.cause if stall else None
 
     def add(request: int, executed: Executed, step: TraceStep | None, log: Log, guards: Sequence[Deviation]) -> None:
         server = step.server if step else executed.event.server
@@ -98,7 +98,7 @@ def story_of(cluster: AdapterCluster, requests: int, standstill: Standstill | No
         if cause and cause.position + 1 == request and not cause.is_promised:
             neglects.append(cluster.deviation_of(cause))
         if not executed.steps:
-            is_in_recovery = standstill is not None and request > standstill.start
+            is_in_recovery = stall is not None and request > stall.start
             if executed.event.do == "tick" and not neglects and request < requests:
                 idle_ticks[server] += 1
                 continue

@@ -2,7 +2,7 @@
 
 A *recovery* begins in any state. All messages in flight are lost, some servers stay down, and the others restart. From
 then on the schedule is fair. A recovery that does not reach its goals in far more rounds than a correct library needs
-is a liveness violation, called a *standstill* in the code.
+is a liveness violation, called a *stall* in the code.
 
 `quorums` decides who must recover, `goals` defines what they must achieve, and `stability` which leader must stay in
 office. `fairness` delivers the messages and lets time pass, `neglects` suggests a cause, and `run` combines them.
@@ -18,14 +18,14 @@ from raftproof.judging.adapter.recovery.quorums import (
     must_recover,
     removed_servers,
 )
-from raftproof.judging.adapter.recovery.run import FULL_PATIENCE, LEADER_TEST_CHANCE, Standstill, recover
+from raftproof.judging.adapter.recovery.run import FULL_PATIENCE, LEADER_TEST_CHANCE, Stall, recover
 
 __all__ = [
     "FULL_PATIENCE",
     "GOALS_OF_A_LEADER",
     "LEADER_TEST_CHANCE",
     "NEEDED_REQUESTS",
-    "Standstill",
+    "Stall",
     "find_blocked_set",
     "last_position",
     "live_sets",

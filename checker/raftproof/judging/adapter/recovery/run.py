@@ -59,7 +59,7 @@ RULES = {
 """The property that each missed goal violates. A goal that is not listed violates Liveness Under Synchrony."""
 
 
-class Standstill(NamedTuple):
+class Stall(NamedTuple):
     """A liveness violation: the cluster failed to recover. `start` and `loop` are positions in the list of events."""
 
     goal: Goal
@@ -76,7 +76,7 @@ class Standstill(NamedTuple):
 
 def recover(
     cluster: AdapterCluster, down: Sequence[str] = (), patience: int = FULL_PATIENCE, *, tests_leader: bool = True
-) -> Standstill | None:
+) -> Stall | None:
     """Let the cluster recover without the servers in `down`. A stall is also recorded as the cluster's `violation`.
 
     With `tests_leader`, the leader of the recovered cluster must also stay in office while it is idle, and accept
@@ -108,17 +108,17 @@ class Recovery:
         self._deposed: tuple[UnmetGoal, int] | None = None
         """The first violation of Leader Stability, and the position after the event that deposed the leader."""
 
-    def run(self, tests_leader: bool) -> Standstill | None:
+    def run(self, tests_leader: bool) -> Stall | None:
         self._schedule.end_faults()
         self._settle()
         if unmet := self._pursue_goals():
-            return self._standstill(unmet)
+            return self._stall(unmet)
         if not (tests_leader or self._deposed):
             return None
         # The faults may still depose the first leader, but not its successor.
         if not self._stays_in_office():
             if unmet := self._pursue_goals():
-                return self._standstill(unmet)
+                return self._stall(unmet)
             self._stays_in_office()
         if self._deposed:
             unmet, end = self._deposed
@@ -126,7 +126,7 @@ class Recovery:
             has_resigned = last.message is None or last.message.term <= last.before.term
             # Without any heartbeats, a library has another failure detector, and the judge's timeouts prove nothing.
             if self._has_heartbeats or has_resigned or self._cluster.has_ticks:
-                return self._standstill(unmet, end)
+                return self._stall(unmet, end)
         return self._test_closing_request()
 
     def _run_round(self) -> None:
@@ -230,7 +230,7 @@ class Recovery:
                 self._has_heartbeats |= not voters.isdisjoint(reached)
         return True
 
-    def _test_closing_request(self) -> Standstill | None:
+    def _test_closing_request(self) -> Stall | None:
         schedule = self._schedule
         leader = schedule.established_leader() if schedule.is_recovery_owed() else None
         if leader is None or self._cluster.setup.options.ticks or not (request := closing_request(schedule, leader)):
@@ -239,16 +239,16 @@ class Recovery:
             return self._test_transfer(leader, request["member"])
         return self._test_change(leader, request)
 
-    def _test_transfer(self, leader: str, successor: str) -> Standstill | None:
+    def _test_transfer(self, leader: str, successor: str) -> Stall | None:
         self._cluster.execute_at("transfer", leader, member=successor)
         self._schedule.deliver_all()
         end = len(self._cluster.executed)
         complete(await_votes(self._cluster, successor, self._schedule.live, self._schedule.deliver))
         if self._cluster.states[successor].role in ("candidate", "pre-candidate"):
-            return self._standstill(UnmetGoal("transfer", successor), end)
+            return self._stall(UnmetGoal("transfer", successor), end)
         return None
 
-    def _test_change(self, leader: str, request: Mapping[str, Any]) -> Standstill | None:
+    def _test_change(self, leader: str, request: Mapping[str, Any]) -> Stall | None:
         """A library may refuse a change on principle. So a leader is stuck only if it accepts it in its next term."""
         cluster, live = self._cluster, self._schedule.live
         tenure = Tenure(leader, cluster.states[leader].term)
@@ -260,7 +260,7 @@ class Recovery:
         step_down(cluster, leader)
         is_back = campaign(cluster, leader, live) and commits_write(cluster, leader, live)
         if is_back and any(self._accepts_change(leader, request) for _ in range(INSISTING_ROUNDS)):
-            return self._standstill(UnmetGoal("change", leader))
+            return self._stall(UnmetGoal("change", leader))
         return None
 
     def _accepts_change(self, leader: str, request: Mapping[str, Any]) -> bool:
@@ -274,7 +274,7 @@ class Recovery:
         events = self._cluster.executed[self._start : end]
         return StalledCluster(self._cluster, self._schedule.live, events).find_obstacle(unmet)
 
-    def _standstill(self, unmet: UnmetGoal, end: int | None = None) -> Standstill | None:
+    def _stall(self, unmet: UnmetGoal, end: int | None = None) -> Stall | None:
         """Record the violation in the cluster and return it, unless Raft no longer promises a recovery.
 
         If a single event caused the violation, `end` is the position after that event. If the cluster is stuck in a
@@ -297,7 +297,7 @@ class Recovery:
         rule = RULES.get(unmet.goal, properties.LIVENESS)
         cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
         obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
-        return Standstill(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
+        return Stall(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
 
 
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:

@@ -133,13 +133,13 @@ class BatchRunner:
                 # Scenarios have unusual sizes, and a refused size must not cost the library the other scenarios.
                 self.result.refused_sizes[probe.members, probe.spares] = error.reason
                 continue
-            standstill = None
+            stall = None
             with suppress(*END_OF_RUN):
                 probe.run(cluster)
-                standstill = recover(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
+                stall = recover(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
             self.result.recoveries += 1
             self.result.cluster_sizes.add(probe.members)
-            runs.add_run(FinishedRun(cluster, standstill))
+            runs.add_run(FinishedRun(cluster, stall))
 
     def _run_schedule(self, schedule: Schedule) -> None:
         """Judge a schedule, and then spend the batch's budget on recoveries from its rarest states."""
@@ -164,12 +164,12 @@ class BatchRunner:
         """Let few servers recover, often after a restart of the leaders, because both leave the fewest ways out."""
         runs, rng = self._runs, self._runs.rng
         cluster = replay(self._adapter, start, "properties").cluster
-        standstill = None
+        stall = None
         with suppress(*END_OF_RUN):
             for leader in cluster.running_leaders() if rng.chance(0.5) else ():
                 cluster.execute_at("crash", leader)
             candidates = list(live_sets(cluster)) or [frozenset(cluster.servers)]
             live = find_blocked_set(cluster) or min((rng.one_of(candidates) for _ in range(2)), key=len)
-            standstill = recover(cluster, sorted(set(cluster.servers) - live), patience=1, tests_leader=False)
+            stall = recover(cluster, sorted(set(cluster.servers) - live), patience=1, tests_leader=False)
         self.result.recoveries += 1
-        runs.confirm_and_add(FinishedRun(cluster, standstill))
+        runs.confirm_and_add(FinishedRun(cluster, stall))

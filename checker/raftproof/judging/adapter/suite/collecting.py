@@ -117,7 +117,7 @@ class RunCollector:
         symptom = violation_symptom(run)
         if symptom is None or symptom.kind not in VIOLATIONS:
             self.add(run)
-        elif symptom.kind == "standstill":
+        elif symptom.kind == "stall":
             self.add(run, is_confirmed=False)
             if self.batch.fail_fast:
                 stalls, self.result.suspected_stalls = self.result.suspected_stalls, []
@@ -137,7 +137,7 @@ class RunCollector:
             run = replay(self.adapter, stall.schedule)
             self.add(run)
             # A library that is only slow misses the short limit again.
-            if not (run.cluster.violation or replay(self.adapter, stall.schedule, "properties", patience=1).standstill):
+            if not (run.cluster.violation or replay(self.adapter, stall.schedule, "properties", patience=1).stall):
                 doubt = f"a cluster stalled in {stall.found_by}, but not in a replay; is the adapter deterministic?"
                 self.result.doubts.setdefault("stall", doubt)
 
@@ -156,7 +156,7 @@ class RunCollector:
                 self._prepare_escalation(fault, unsafe)
                 if is_accepted(symptom.deviation, self.batch.accepted):
                     continue
-            self._add_new(fault, is_confirmed or symptom.kind != "standstill")
+            self._add_new(fault, is_confirmed or symptom.kind != "stall")
 
     def add_with_second_looks(self, run: FinishedRun) -> None:
         """Collect a replay, and each plainer run that shows a new fault. The replay does not count as a match."""

@@ -59,6 +59,6 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
 
 def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
     """Return whether a known violation has ended a run before its last event, or before the end of its recovery."""
-    if run.cluster.violation is None or run.standstill or runs.is_new(next(faults_in(run))):
+    if run.cluster.violation is None or run.stall or runs.is_new(next(faults_in(run))):
         return False
     return schedule.down is not None or any(event.number >= run.cluster.next_number for event in schedule.events)

@@ -102,14 +102,14 @@ class TapeSearch:
             self._result.refused_sizes[size] = error.reason
             return None, []
         sightings: dict[int, Sighting] = {}
-        standstill = None
+        stall = None
         with suppress(*END_OF_RUN):
             down = play_with_features(cluster, tape, sightings)
             if down is not None and cluster.violation is None:
                 self._result.recoveries += 1
-                standstill = recover(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
+                stall = recover(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
         self._result.cluster_sizes.add(len(tape.setup.members))
-        run = FinishedRun(cluster, standstill)
+        run = FinishedRun(cluster, stall)
         runs.add_run(run)
         # The continuations of a tape that shows a bug would mostly show the same bug.
         return (run, []) if cluster.violation else (None, list(sightings.values()))
@@ -255,7 +255,7 @@ class TapeSearch:
 
     def _explains_failure(self, fault: ObservedFault | None, is_hang: bool = False) -> bool:
         """Return whether a replay accounts for a panic, crash or hang. A known violation may only hide it."""
-        if fault is None or fault.symptom.kind == "standstill":
+        if fault is None or fault.symptom.kind == "stall":
             return False
         return (fault.symptom.kind == "panic" and not is_hang) or self._runs.is_new(fault)
 

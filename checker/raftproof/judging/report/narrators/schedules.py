@@ -20,7 +20,7 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
     footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
     narration = ScheduleNarrator(saved).narrate(footer)
     if saved.down is not None:
-        add_standstill(narration, saved)
+        add_stall(narration, saved)
     elif saved.rule == NO_PANIC.name:
         add_failure(narration, saved.reason)
     else:
@@ -125,7 +125,7 @@ def add_failure(narration: Narration, reason: str) -> None:
         step.notes.insert(0, Note(NO_PANIC.name, "This step fails", reason))
 
 
-def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
+def add_stall(narration: Narration, saved: SavedSchedule) -> None:
     """Mark where the faults end, and the steps that repeat."""
     last = len(saved.steps)
     recovery_start, loop_start = saved.recovery

@@ -194,7 +194,7 @@ class TimelineNarrator:
         for number, deviation in found.causes:
             step = narration.steps[self.numbers[number] - 1]
             step.notes.append(Note("", f"Raft forbids this ({deviation.guard})", deviation.first.reason))
-        if found.symptom.kind == "standstill":
+        if found.symptom.kind == "stall":
             narration.title = f"The cluster stalls: {found.symptom.rule} is violated"
             narration.explanation = f"{found.found.reason}."
             narration.violated = found.symptom.rule

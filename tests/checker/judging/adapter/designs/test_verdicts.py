@@ -46,4 +46,4 @@ def test_a_safety_bug_is_rejected(name):
 @pytest.mark.parametrize("name", DESIGNS)
 def test_a_liveness_bug_is_rejected(name):
     design = DESIGNS[name]
-    assert_rejected(design.build(design.liveness_bug), "standstill")
+    assert_rejected(design.build(design.liveness_bug), "stall")

@@ -116,7 +116,7 @@ def test_a_recovery_that_needs_the_negligent_server_stalls_with_the_duty_as_its_
     _, aimed, _ = recoveries_after(cluster, neglect.position + 1, "back-off")
     assert aimed.down == ("1",)
     finding = replayed(adapter, aimed).findings[0]
-    assert (finding.kind, finding.main.guards) == ("standstill", {"back-off"})
+    assert (finding.kind, finding.main.guards) == ("stall", {"back-off"})
 
 
 def test_the_report_lists_the_duties_that_never_fell_due() -> None:
@@ -284,8 +284,8 @@ class AsksForPreVotesAtTransfers(Raft):
 
 def test_a_successor_that_asks_for_pre_votes_is_not_elected() -> None:
     cluster = AdapterCluster(ReferenceAdapter(AsksForPreVotesAtTransfers), ClusterSetup(options=ClusterOptions(True)))
-    standstill = recover(cluster)
-    assert (standstill.goal, standstill.cause.duty.name) == ("transfer", "take-over")
+    stall = recover(cluster)
+    assert (stall.goal, stall.cause.duty.name) == ("transfer", "take-over")
 
 
 def test_a_message_without_a_step_was_ignored() -> None:
@@ -302,9 +302,9 @@ def test_an_unrelated_neglect_is_not_the_cause_of_a_stall() -> None:
         return {"steps": []} if request["do"] in ("heartbeat", "read") else ask(request)
 
     cluster = AdapterCluster(Changed(change), ClusterSetup())
-    standstill = recover(cluster, patience=1)
+    stall = recover(cluster, patience=1)
     assert "send-heartbeats" in neglected(cluster)
-    assert (standstill.goal, standstill.cause) == ("read", None)
+    assert (stall.goal, stall.cause) == ("read", None)
 
 
 def test_a_leader_that_awaits_a_snapshot_need_not_back_off() -> None:

@@ -74,15 +74,15 @@ class PlayingAdapter(Cluster):
         sightings: dict[int, Sighting] = {}
         down = play_with_features(cluster, tape, sightings)
         start = len(cluster.executed)
-        standstill = recover(cluster, down, patience, tests_leader=False) if down is not None else None
-        failure = standstill.goal if standstill else cluster.violation and cluster.violation.reason
+        stall = recover(cluster, down, patience, tests_leader=False) if down is not None else None
+        failure = stall.goal if stall else cluster.violation and cluster.violation.reason
         played = {
             "steps": PLAYED_STEPS_PER_REQUEST * len(cluster.executed),
             "features": list(sightings.values()),
             "suspicion": failure or self._suspect(cluster),
             "events": cluster.events if with_events else [],
             "recovery_start": start,
-            "down": down if standstill else None,
+            "down": down if stall else None,
         }
         return msgspec.to_builtins(played)
 

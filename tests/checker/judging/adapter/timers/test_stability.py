@@ -90,8 +90,8 @@ def change_and_compact(cluster: ScriptedCluster) -> None:
     ],
 )
 def test_no_election_hides_a_broken_leader(server: type, goal: str, reason: str, rules: type[Raft]) -> None:
-    cluster, standstill = after(change_and_compact, Cluster("", partial(server, rules)), servers="1234")
-    assert standstill.goal == goal
+    cluster, stall = after(change_and_compact, Cluster("", partial(server, rules)), servers="1234")
+    assert stall.goal == goal
     assert reason in cluster.violation.reason
 
 
@@ -101,7 +101,7 @@ def test_no_election_hides_a_stuck_follower_that_the_quorum_needs() -> None:
         cluster.ask("propose", "1", value="lost")
 
     adapter = Cluster("", partial(StopsResending, StepsDownAtTimeout))
-    assert after(script, adapter, down="2", servers="1234").standstill.goal == "catch-up"
+    assert after(script, adapter, down="2", servers="1234").stall.goal == "catch-up"
 
 
 def test_a_pending_write_must_commit_without_a_new_one() -> None:
@@ -109,7 +109,7 @@ def test_a_pending_write_must_commit_without_a_new_one() -> None:
         change_and_compact(cluster)
         cluster.ask("propose", "1", value="lost")
 
-    assert after(script, Cluster("", partial(ResendsOnlyAfterAWrite, Raft)), servers="1234").standstill is not None
+    assert after(script, Cluster("", partial(ResendsOnlyAfterAWrite, Raft)), servers="1234").stall is not None
 
 
 @pytest.mark.thorough
@@ -196,7 +196,7 @@ def test_a_returning_server_catches_up_unless_it_has_shut_down(server: type, cat
 
 def test_a_server_that_was_never_removed_must_not_shut_down() -> None:
     run = after(lambda cluster: cluster.ask("compact", "4"), Cluster("", partial(ShutsDown, Raft)), servers="1234")
-    assert run.standstill.unmet_goal == "server 4 does not catch up"
+    assert run.stall.unmet_goal == "server 4 does not catch up"
 
 
 class WaitsForItsSuccessor(ignoring("propose")):
@@ -228,9 +228,9 @@ def resigning_at(method: str) -> type[ReferenceServer]:
 @pytest.mark.parametrize("method", ["heartbeat", "read"])
 def test_no_election_hides_a_leader_that_steps_down_without_a_reason(method: str) -> None:
     adapter = Cluster("", partial(resigning_at(method), Raft))
-    cluster, standstill = after(change_and_compact, adapter, servers="1234")
+    cluster, stall = after(change_and_compact, adapter, servers="1234")
     assert cluster.violation.reason.endswith("server 1 steps down, although a quorum has just answered it")
-    assert cluster.events[standstill.loop.stop - 1].do == method
+    assert cluster.events[stall.loop.stop - 1].do == method
 
 
 def test_the_report_shows_the_logs_at_the_time_of_the_resignation() -> None:
@@ -266,7 +266,7 @@ def test_a_leader_may_step_down_in_a_term_that_has_lost_messages() -> None:
 
 def test_stability_needs_no_promise() -> None:
     server = type("PromisesNothing", (resigning_at("heartbeat"),), {"promises": lambda _: []})
-    assert after(change_and_compact, Cluster("", partial(server, Raft)), servers="1234").standstill.goal == "stability"
+    assert after(change_and_compact, Cluster("", partial(server, Raft)), servers="1234").stall.goal == "stability"
 
 
 class PrefersServer3(ReferenceServer):
@@ -318,7 +318,7 @@ class TiresOfHeartbeats(ReferenceServer):
 
 
 def test_a_cluster_that_loses_every_idle_leader_is_not_stable() -> None:
-    assert replay(Cluster("", partial(TiresOfHeartbeats, Raft)), IDLE).standstill.goal == "stability"
+    assert replay(Cluster("", partial(TiresOfHeartbeats, Raft)), IDLE).stall.goal == "stability"
 
 
 class AsksForVotesLate(ReferenceServer):

@@ -334,7 +334,7 @@ def test_a_first_term_of_one_keeps_the_cause(tmp_path: Path) -> None:
     assert replay_lab(folder, saved_schedule("figure-8")).findings[0].main.guards == {"commit-of-old-terms"}
 
 
-def test_a_standstill_names_the_lines_of_the_repeating_call(tmp_path: Path, capsys: Capture) -> None:
+def test_a_stall_names_the_lines_of_the_repeating_call(tmp_path: Path, capsys: Capture) -> None:
     folder = lab_with(tmp_path, {"if !isCurrent || !r.has": "if !isCurrent || len(args.Entries) > 0 || !r.has"})
     assert main(["judge", "lab", str(folder), "--part", "B", "--runs", "1"]) == 1
     text = " ".join(capsys.readouterr().out.split())
