@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from raftproof.common.errors import FormatError
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import ClusterSetup
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.formats import FormatName

@@ -18,11 +18,11 @@ from raftproof.judging.adapter.findings.reproductions import (
     shrunk_reproduction,
     violation_symptom,
 )
+from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
 from raftproof.judging.adapter.protocol import AdapterError
-from raftproof.judging.adapter.recovery import NEEDED_REQUESTS
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import FinishedRun, replay
-from raftproof.judging.adapter.suite.trials import doubtful_features, failed_trials
+from raftproof.judging.adapter.suite.capability_checks import doubtful_features, failed_trials
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import story_block

@@ -18,8 +18,8 @@ from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.judging.adapter.findings.saved import NEEDED_FIELDS
+from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, recover
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, EventKind
-from raftproof.judging.adapter.recovery import LEADER_TEST_CHANCE, recover
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events, similar_message
 from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter

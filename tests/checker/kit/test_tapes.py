@@ -14,7 +14,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import EventKind
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.judging.adapter.tapes.kits import KitPlayer
+from raftproof.judging.adapter.tapes.kit_player import KitPlayer
 from raftproof.judging.adapter.tapes.operations import Tape
 from tests.checker.judging.adapter.tapes.support import tapes
 from tests.checker.kit.test_templates import built_without

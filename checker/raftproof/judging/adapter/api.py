@@ -41,7 +41,7 @@ from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.replay import FinishedRun, impossible_events, replay
 from raftproof.judging.adapter.starting import AdapterOrCommand, is_command, require_importable, running
-from raftproof.judging.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
+from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, SuitePlan
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.judging.findings.budget import SuiteProgress, require_valid_budget

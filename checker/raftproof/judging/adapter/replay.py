@@ -7,8 +7,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Checks
+from raftproof.judging.adapter.liveness import FULL_PATIENCE, Stall, recover
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
-from raftproof.judging.adapter.recovery import FULL_PATIENCE, Stall, recover
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import Message
 

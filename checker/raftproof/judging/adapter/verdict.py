@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from raftproof.common.verdict import report_module
 from raftproof.common.wording import counted, listed
-from raftproof.judging.adapter import recovery
+from raftproof.judging.adapter import liveness as recovery
 from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.coverage.gaps import CodeCoverage
 from raftproof.judging.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
@@ -20,10 +20,10 @@ from raftproof.judging.adapter.findings.reproductions import Reproduction
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.self_check import QuestionResult
 from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
-from raftproof.judging.adapter.suite.parts import ProbePart, ScriptPart, SuitePart, TapePart
-from raftproof.judging.adapter.suite.replays import EarlierFinding
+from raftproof.judging.adapter.suite.batch_kinds import ProbePart, ScriptPart, SuitePart, TapePart
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
-from raftproof.judging.adapter.suite.rounds import METHODS, AdapterSuite, Method
+from raftproof.judging.adapter.suite.saved_findings import EarlierFinding
+from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind

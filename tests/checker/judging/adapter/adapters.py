@@ -17,7 +17,7 @@ from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.suite.rounds import REQUESTS
+from raftproof.judging.adapter.suite.scheduler import REQUESTS
 from raftproof.judging.adapter.tapes.generator import TapePhase
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import Tape

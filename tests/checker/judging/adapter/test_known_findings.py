@@ -17,7 +17,7 @@ from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.suite import rounds
+from raftproof.judging.adapter.suite import scheduler as rounds
 from raftproof.judging.findings.symptoms import without_values
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.documents import junit_report, report_document

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import durable
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, replay_schedule
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, UnsupportedSetupError
 from raftproof.judging.adapter.queued_reference import WRITE_MUTANTS, QueuedServer, QueuedWrite, queued_adapter
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.report.adapters import coverage_sections
 from raftproof.judging.trace.api import judge_trace

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.adapter.suite.parts import SCRIPTS
+from raftproof.judging.adapter.suite.batch_kinds import SCRIPTS
 from raftproof.oracle.errors import NoResponseError
 from raftproof.pytest_plugin import Judge
 from tests.checker.judging.adapter.adapters import (
@@ -264,7 +264,7 @@ def test_a_requested_method_that_cannot_run_is_an_open_condition() -> None:
 
 
 def test_progress_is_shown_during_a_batch(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.judging.adapter.suite.collecting.REQUESTS_PER_PROGRESS", 1)
+    monkeypatch.setattr("raftproof.judging.adapter.suite.run_collector.REQUESTS_PER_PROGRESS", 1)
     texts = []
 
     def interrupt(progress: Any) -> None:

@@ -7,8 +7,8 @@ from typing import Literal, NamedTuple
 from raftproof.judging.adapter.findings.baseline import AcceptedDeviation, Baseline, KnownFinding, is_accepted
 from raftproof.judging.adapter.findings.patterns import FaultPattern
 from raftproof.judging.adapter.findings.reproductions import ObservedFault, Reproduction, faults_in, shrunk_reproduction
+from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER
 from raftproof.judging.adapter.protocol import Adapter, UnsupportedSetupError
-from raftproof.judging.adapter.recovery import GOALS_OF_A_LEADER
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, problem_of_replay, replay
 
 ENTRY_SHRINK_REQUESTS = 10_000

@@ -16,8 +16,8 @@ from raftproof.judging.adapter.findings.ingredients import ingredients_of, witho
 from raftproof.judging.adapter.findings.patterns import FaultPattern, deviation_kind, pattern_of
 from raftproof.judging.adapter.findings.saved import Mark, SavedSchedule, saved_schedule
 from raftproof.judging.adapter.findings.story import StoryStep, story_of
+from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.protocol import Adapter, StackFrame
-from raftproof.judging.adapter.recovery import GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.judging.adapter.shrinking import complexity, shrunk, without_clocks
 from raftproof.judging.findings.budget import LimitReachedError

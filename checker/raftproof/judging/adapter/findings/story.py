@@ -11,7 +11,7 @@ from itertools import count
 from typing import NamedTuple
 
 from raftproof.judging.adapter.cluster import NEW_SERVER, AdapterCluster, Executed
-from raftproof.judging.adapter.recovery import Stall
+from raftproof.judging.adapter.liveness import Stall
 from raftproof.judging.judgement import Deviation
 from raftproof.oracle.steps import InstallSnapshot, Message, TracedEntry, TraceState, TraceStep
 

@@ -11,6 +11,7 @@ from itertools import cycle, takewhile
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.findings.reproductions import shrunk_reproduction
+from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
 from raftproof.judging.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -18,17 +19,10 @@ from raftproof.judging.adapter.protocol import (
     StoppedError,
     UnsupportedSetupError,
 )
-from raftproof.judging.adapter.recovery import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
-from raftproof.judging.adapter.schedules.scenarios import Scenario
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.suite.collecting import RunCollector
-from raftproof.judging.adapter.suite.escalation import (
-    recover_after_deviations,
-    search_after_unsafe_deviations,
-    take_second_looks,
-)
-from raftproof.judging.adapter.suite.parts import (
+from raftproof.judging.adapter.schedules.snapshots_and_quorums import Scenario
+from raftproof.judging.adapter.suite.batch_kinds import (
     SCRIPTS,
     ConfirmingPart,
     FeaturePart,
@@ -37,9 +31,15 @@ from raftproof.judging.adapter.suite.parts import (
     ShrinkingPart,
     TapePart,
 )
+from raftproof.judging.adapter.suite.capability_checks import failed_trials
+from raftproof.judging.adapter.suite.escalation import (
+    recover_after_deviations,
+    search_after_unsafe_deviations,
+    take_second_looks,
+)
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
+from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.tape_search import TapeSearch
-from raftproof.judging.adapter.suite.trials import failed_trials
 from raftproof.judging.adapter.tapes.features import FAMILIES, RELATIONS, RunFeatures
 from raftproof.judging.adapter.tapes.generator import draw_options
 from raftproof.oracle.errors import InconclusiveError, NoResponseError

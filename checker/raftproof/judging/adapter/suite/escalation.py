@@ -18,7 +18,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     read_after_takeover,
     split,
 )
-from raftproof.judging.adapter.suite.collecting import RunCollector
+from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.tapes.generator import TapePhase
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import Tape

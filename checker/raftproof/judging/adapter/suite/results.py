@@ -9,7 +9,7 @@ from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
 from raftproof.judging.adapter.findings.patterns import FaultPattern
 from raftproof.judging.adapter.findings.reproductions import Reproduction
-from raftproof.judging.adapter.suite.parts import SuitePart, SuspectedStall
+from raftproof.judging.adapter.suite.batch_kinds import SuitePart, SuspectedStall
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.suspicions import Suspect
 from raftproof.judging.findings.symptoms import DeviationKind

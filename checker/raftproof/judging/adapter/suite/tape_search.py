@@ -11,16 +11,16 @@ from contextlib import suppress
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.findings.reproductions import ObservedFault, faults_in
+from raftproof.judging.adapter.liveness import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
-from raftproof.judging.adapter.recovery import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
-from raftproof.judging.adapter.suite.collecting import RunCollector
+from raftproof.judging.adapter.suite.batch_kinds import TapePart
 from raftproof.judging.adapter.suite.escalation import SEARCH_SHARE
-from raftproof.judging.adapter.suite.parts import TapePart
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
+from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.features import DEVIATIONS, RELATIONS, Sighting, play_with_features
-from raftproof.judging.adapter.tapes.kits import HANG, KitPlayer, PlayedTape, PlayFailure
+from raftproof.judging.adapter.tapes.kit_player import HANG, KitPlayer, PlayedTape, PlayFailure
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.adapter.tapes.suspicions import Suspect, TapeReducer, suspect_of
 

@@ -6,7 +6,7 @@ from typing import get_args
 
 from raftproof.judging.adapter.findings.patterns import FaultPattern, Signature
 from raftproof.judging.adapter.findings.reproductions import Reproduction
-from raftproof.judging.adapter.suite.parts import ConfirmingPart, SuspectedStall
+from raftproof.judging.adapter.suite.batch_kinds import ConfirmingPart, SuspectedStall
 from raftproof.judging.adapter.suite.results import BatchResult
 from raftproof.judging.findings.symptoms import VIOLATIONS, FaultClass
 

@@ -10,9 +10,9 @@ from typing import Any, cast
 from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
+from raftproof.judging.adapter.liveness import find_blocked_set, last_position, must_recover, removed_servers
 from raftproof.judging.adapter.network import Link
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind, Membership
-from raftproof.judging.adapter.recovery import find_blocked_set, last_position, must_recover, removed_servers
 from raftproof.judging.adapter.schedules.macro_steps import loyal_followers
 from raftproof.judging.adapter.tapes.operations import (
     EVERYONE,

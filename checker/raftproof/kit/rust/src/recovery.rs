@@ -1,4 +1,4 @@
-//! A short version of raftproof's recovery (raftproof/judging/adapter/recovery). If it stalls, raftproof runs its own.
+//! A short version of raftproof's recovery (raftproof/judging/adapter/liveness). If it stalls, raftproof runs its own.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

@@ -12,9 +12,9 @@ from raftproof.common.errors import UsageError
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.judging.adapter.api import write_baseline
 from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import QueuedServer
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.schedules.macro_steps import (
     campaign,
@@ -23,7 +23,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     complete_writes,
     deliver_until_quiet,
 )
-from raftproof.judging.adapter.suite.collecting import recoveries_after
+from raftproof.judging.adapter.suite.run_collector import recoveries_after
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.text import report_text

@@ -12,7 +12,7 @@ from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.judging.adapter.suite.trials import FEATURES, failed_trials
+from raftproof.judging.adapter.suite.capability_checks import FEATURES, failed_trials
 from raftproof.judging.findings.symptoms import DeviationKind
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.duties import promises_text

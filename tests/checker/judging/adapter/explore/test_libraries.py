@@ -24,7 +24,7 @@ from raftproof.kit.python.stepped_loop import SteppedLoop
 from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import Ask, Changed, mutant
 from tests.checker.judging.adapter.explore.support import TINY, adapter_of, checked, explored
-from tests.checker.judging.adapter.test_recovery import NeverRests
+from tests.checker.judging.adapter.test_liveness import NeverRests
 from tests.support.marks import thorough
 
 

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from raftimpl.core.raft import Raft
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import MODES, ClusterOptions, ClusterSetup, DeclaredOptions
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.judging.adapter.tapes.features import Sighting, play_with_features

@@ -11,7 +11,7 @@ from raftproof.common.tasks import Tasks
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.adapter.suite import rounds
+from raftproof.judging.adapter.suite import scheduler as rounds
 from raftproof.judging.adapter.tapes import corpus as corpus_module
 from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, Corpus, SavedCorpus, read_corpus, to_saved
 from raftproof.judging.adapter.tapes.features import FAMILIES

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 
 from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import QueuedServer
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule, replay
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter

@@ -5,8 +5,8 @@ import pytest
 from raftimpl.core import types as core
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.reference_timers import HEARTBEAT_TICKS
 from raftproof.kit import Server

@@ -12,8 +12,8 @@ from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import AdapterJudgement
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.findings.reproductions import violation_symptom
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.reference_timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
@@ -21,7 +21,7 @@ from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster
 from tests.checker.judging.adapter.adapters import is_rejected, replayed, reproduce, sampled
-from tests.checker.judging.adapter.test_recovery import IgnoresRejections
+from tests.checker.judging.adapter.test_liveness import IgnoresRejections
 from tests.checker.judging.adapter.test_self_check import checked
 from tests.support.seeds import discover
 

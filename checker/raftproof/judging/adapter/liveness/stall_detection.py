@@ -9,12 +9,12 @@ from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.duties.leadership import READ_ROUNDS
 from raftproof.judging.adapter.duties.monitor import Neglect
 from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
-from raftproof.judging.adapter.recovery.fairness import fair_schedule
-from raftproof.judging.adapter.recovery.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
-from raftproof.judging.adapter.recovery.neglects import find_cause
-from raftproof.judging.adapter.recovery.obstacles import StalledCluster
-from raftproof.judging.adapter.recovery.quorums import lasting_voters
-from raftproof.judging.adapter.recovery.stability import Tenure, needless_end, undisputed_tenure
+from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule
+from raftproof.judging.adapter.liveness.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
+from raftproof.judging.adapter.liveness.leader_stability import Tenure, needless_end, undisputed_tenure
+from raftproof.judging.adapter.liveness.neglected_duties import find_cause
+from raftproof.judging.adapter.liveness.obstacles import StalledCluster
+from raftproof.judging.adapter.liveness.quorums import lasting_voters
 from raftproof.judging.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
 from raftproof.judging.judgement import Violation
 from raftspec import properties

@@ -15,9 +15,9 @@ from raftproof.judging.adapter import ScriptedCluster, replay_schedule
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.findings.reproductions import violation_symptom
 from raftproof.judging.adapter.findings.saved import write_schedule
+from raftproof.judging.adapter.liveness.stall_detection import MAX_LOOP_EVENTS, recover
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import queued_adapter
-from raftproof.judging.adapter.recovery.run import MAX_LOOP_EVENTS, recover
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.report.adapters import adapter_report
@@ -214,7 +214,7 @@ def test_endless_messages_end_the_recovery() -> None:
 
 
 def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.judging.adapter.recovery.run.MAX_MESSAGES", 200)
+    monkeypatch.setattr("raftproof.judging.adapter.liveness.stall_detection.MAX_MESSAGES", 200)
     cluster = ScriptedCluster(queued_adapter(), options=ClusterOptions(pending_writes=True), judged=False)
     cluster.elect("1", "123")
     cluster.replicate("1", "123")

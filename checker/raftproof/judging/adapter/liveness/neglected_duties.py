@@ -6,7 +6,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties import elections, replication, requests, timers, transfers
 from raftproof.judging.adapter.duties.definition import Duty
 from raftproof.judging.adapter.duties.monitor import Neglect
-from raftproof.judging.adapter.recovery.goals import Goal, UnmetGoal
+from raftproof.judging.adapter.liveness.goals import Goal, UnmetGoal
 
 TO_CATCH_UP = (
     replication.follow_the_leader,

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.history import FROM_LEADER
-from raftproof.judging.adapter.recovery.quorums import (
+from raftproof.judging.adapter.liveness.quorums import (
     is_established,
     last_position,
     may_be_transferring,

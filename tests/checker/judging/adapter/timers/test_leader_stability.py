@@ -10,14 +10,14 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import ScriptedCluster
+from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import ClusterOptions
-from raftproof.judging.adapter.recovery import recover
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import replay
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.kit import Cluster
 from tests.checker.judging.adapter.adapters import is_rejected, replayed, responding, sampled, schedule_of
-from tests.checker.judging.adapter.test_recovery import (
+from tests.checker.judging.adapter.test_liveness import (
     IDLE,
     ResendsOnlyAfterAWrite,
     StepsDownAtTimeout,

@@ -7,7 +7,7 @@ from raftproof.judging.adapter.findings.reproductions import Reproduction, fault
 from raftproof.judging.adapter.findings.saved import SavedSchedule
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, impossible_events, problem_of_replay, replay
-from raftproof.judging.adapter.suite.collecting import RunCollector
+from raftproof.judging.adapter.suite.run_collector import RunCollector
 
 EARLIER_RUN = "an earlier run"
 

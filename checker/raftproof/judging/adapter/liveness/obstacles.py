@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.duties.history import FROM_LEADER, VOTE_REQUESTS
-from raftproof.judging.adapter.recovery.goals import UnmetGoal
-from raftproof.judging.adapter.recovery.quorums import last_position, members_of
+from raftproof.judging.adapter.liveness.goals import UnmetGoal
+from raftproof.judging.adapter.liveness.quorums import last_position, members_of
 from raftproof.oracle import steps as msg
 
 VOTE_RESPONSES = (msg.RequestVoteResponse, msg.PreVoteResponse)

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from raftproof.judging.adapter.recovery.fairness import FairSchedule, tells_hearing
-from raftproof.judging.adapter.recovery.quorums import last_position, members_of, once_removed_servers
+from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule, tells_hearing
+from raftproof.judging.adapter.liveness.quorums import last_position, members_of, once_removed_servers
 
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 

@@ -8,9 +8,9 @@ is a liveness violation, called a *stall* in the code.
 office. `fairness` delivers the messages and lets time pass, `neglects` suggests a cause, and `run` combines them.
 """
 
-from raftproof.judging.adapter.recovery.fairness import NEEDED_REQUESTS
-from raftproof.judging.adapter.recovery.goals import GOALS_OF_A_LEADER
-from raftproof.judging.adapter.recovery.quorums import (
+from raftproof.judging.adapter.liveness.fair_schedule import NEEDED_REQUESTS
+from raftproof.judging.adapter.liveness.goals import GOALS_OF_A_LEADER
+from raftproof.judging.adapter.liveness.quorums import (
     find_blocked_set,
     last_position,
     live_sets,
@@ -18,7 +18,7 @@ from raftproof.judging.adapter.recovery.quorums import (
     must_recover,
     removed_servers,
 )
-from raftproof.judging.adapter.recovery.run import FULL_PATIENCE, LEADER_TEST_CHANCE, Stall, recover
+from raftproof.judging.adapter.liveness.stall_detection import FULL_PATIENCE, LEADER_TEST_CHANCE, Stall, recover
 
 __all__ = [
     "FULL_PATIENCE",

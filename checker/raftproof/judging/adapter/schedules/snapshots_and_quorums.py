@@ -12,6 +12,7 @@ from typing import NamedTuple
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterOptions
+from raftproof.judging.adapter.schedules.duty_scripts import FOLLOWER, LEADER, deliver_waiting
 from raftproof.judging.adapter.schedules.macro_steps import (
     QUIET_HEARTBEATS,
     campaign,
@@ -23,7 +24,6 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     replicate,
     split,
 )
-from raftproof.judging.adapter.schedules.probes import FOLLOWER, LEADER, deliver_waiting
 from raftproof.oracle.steps import InstallSnapshot, Message
 
 THIRD = "3"

@@ -1,6 +1,6 @@
 package kit
 
-// A short version of raftproof's recovery (raftproof/judging/adapter/recovery). If it stalls, raftproof runs its own.
+// A short version of raftproof's recovery (raftproof/judging/adapter/liveness). If it stalls, raftproof runs its own.
 
 import (
 	"cmp"

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.suite.tape_search import JUDGING_CANDIDATES
-from raftproof.judging.adapter.tapes.kits import CRASH, HANG, KitPlayer
+from raftproof.judging.adapter.tapes.kit_player import CRASH, HANG, KitPlayer
 from raftproof.judging.adapter.tapes.operations import OperationKind as Do
 from raftproof.judging.adapter.tapes.operations import Tape, TapeOperation
 from raftproof.judging.adapter.tapes.suspicions import TapeReducer, suspect_of

@@ -13,7 +13,7 @@ from tests.support.marks import thorough
 
 @pytest.fixture(autouse=True)
 def without_other_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.judging.adapter.suite.parts.SCRIPTS", {})
+    monkeypatch.setattr("raftproof.judging.adapter.suite.batch_kinds.SCRIPTS", {})
 
 
 def by_scenarios(adapter: Adapter, servers: int | None = None) -> AdapterJudgement:

@@ -18,12 +18,12 @@ from raftproof.judging.adapter.findings.reproductions import (
     faults_in,
     violation_symptom,
 )
+from raftproof.judging.adapter.liveness import live_sets
+from raftproof.judging.adapter.liveness.neglected_duties import DUTIES_OF_A_RECOVERY
 from raftproof.judging.adapter.protocol import Adapter
-from raftproof.judging.adapter.recovery import live_sets
-from raftproof.judging.adapter.recovery.neglects import DUTIES_OF_A_RECOVERY
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.suite.activity import statistics_of
-from raftproof.judging.adapter.suite.parts import SuspectedStall
+from raftproof.judging.adapter.suite.batch_kinds import SuspectedStall
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
 from raftproof.judging.adapter.suite.triage import MAX_VARIANTS
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom

@@ -8,7 +8,7 @@ import pytest
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.judging.adapter.schedules.responses import SERVERS, late_votes, repeated_responses
+from raftproof.judging.adapter.schedules.stale_responses import SERVERS, late_votes, repeated_responses
 from raftproof.kit import Cluster, Host
 from raftproof.oracle.errors import InconclusiveError
 from tests.checker.judging.adapter.adapters import by_scripts, mutant, responding

@@ -13,11 +13,12 @@ from raftproof.judging.adapter.findings.patterns import FaultPattern
 from raftproof.judging.adapter.findings.reproductions import Reproduction
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes, responses
-from raftproof.judging.adapter.schedules.probes import Probe, probes_for
-from raftproof.judging.adapter.schedules.scenarios import SCENARIOS, Scenario
+from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes
+from raftproof.judging.adapter.schedules import stale_responses as responses
+from raftproof.judging.adapter.schedules.duty_scripts import Probe, probes_for
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.suite.trials import DeclaredFeature
+from raftproof.judging.adapter.schedules.snapshots_and_quorums import SCENARIOS, Scenario
+from raftproof.judging.adapter.suite.capability_checks import DeclaredFeature
 from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.model import Network
 

@@ -27,9 +27,7 @@ from raftproof.judging.adapter.findings.saved import SavedSchedule
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
-from raftproof.judging.adapter.suite.batches import BatchRunner
-from raftproof.judging.adapter.suite.collecting import RunCollector
-from raftproof.judging.adapter.suite.parts import (
+from raftproof.judging.adapter.suite.batch_kinds import (
     ConfirmingPart,
     FeaturePart,
     ProbePart,
@@ -41,10 +39,12 @@ from raftproof.judging.adapter.suite.parts import (
     script_parts,
     tape_parts,
 )
-from raftproof.judging.adapter.suite.replays import EarlierFinding, replay_earlier_finding
+from raftproof.judging.adapter.suite.batches import BatchRunner
+from raftproof.judging.adapter.suite.capability_checks import doubtful_features
 from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
+from raftproof.judging.adapter.suite.run_collector import RunCollector
+from raftproof.judging.adapter.suite.saved_findings import EarlierFinding, replay_earlier_finding
 from raftproof.judging.adapter.suite.triage import FaultTriage
-from raftproof.judging.adapter.suite.trials import doubtful_features
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.judging.findings.budget import OUT_OF_TIME, SuiteProgress
 from raftproof.judging.findings.merging import Finding, merge_findings

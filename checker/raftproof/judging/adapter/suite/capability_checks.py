@@ -15,9 +15,9 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties import elections, requests, timers, transfers
 from raftproof.judging.adapter.duties.definition import Duty
 from raftproof.judging.adapter.duties.monitor import DutyCounts
+from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.recovery import recover
-from raftproof.judging.adapter.recovery.fairness import fair_schedule
 from raftproof.judging.adapter.replay import END_OF_RUN, Schedule
 from raftproof.judging.adapter.schedules.macro_steps import commits_write, complete, deliver_until_quiet
 

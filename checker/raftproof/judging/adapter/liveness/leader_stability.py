@@ -8,8 +8,8 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.recovery.fairness import FairSchedule
-from raftproof.judging.adapter.recovery.quorums import configurations_in_use, last_position, lasting_voters, members_of
+from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule
+from raftproof.judging.adapter.liveness.quorums import configurations_in_use, last_position, lasting_voters, members_of
 from raftproof.oracle.steps import TimeoutNow
 
 FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")
