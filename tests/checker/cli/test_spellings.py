@@ -12,9 +12,7 @@ from raftproof.checking.raft.mutants import MUTANTS, mutant_named
 from raftproof.checking.raft.rules import variant_name, variant_named, variant_options
 from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.cli.main import main
-from raftproof.cli.prove.names import SUBJECTS, provable_names, resolve_name
-from raftproof.cli.prove.properties import plan_property
-from raftproof.cli.prove.stages import RulesStage
+from raftproof.cli.prove.names import resolve_name
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.imports import USER_MODULES
 from raftproof.common.wording import find_name, slug_of
@@ -23,6 +21,8 @@ from raftproof.judging.adapter.findings.baseline import entries_for
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
 from raftproof.proving import CodeOptions
 from raftproof.proving.code import theorems as code
+from raftproof.proving.plan import SUBJECTS, plan_property, provable_names
+from raftproof.proving.stages import RulesStage
 from tests.conftest import ROOT
 from tests.support.marks import thorough
 

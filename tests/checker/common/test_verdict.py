@@ -25,7 +25,6 @@ from raftproof.cli.check.fault_tolerance.report import document_of as table_docu
 from raftproof.cli.exits import exit_code
 from raftproof.cli.judge.history_report import HistoriesReport, judged_file, unfinished_file
 from raftproof.cli.prove.report import Reporter
-from raftproof.cli.prove.stages import ProofRun, ProofStage
 from raftproof.cli.serve.data.report import DirectoryReport, InspectionResult, inspection_document
 from raftproof.cli.serve.torture.report import TortureSeries, run_document, torture_document
 from raftproof.common.budget import INTERRUPTED
@@ -61,6 +60,7 @@ from raftproof.proving.quorum.smallest import Placement
 from raftproof.proving.report.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.proving.results import ClusterCondition
 from raftproof.proving.safety.induction import SafetyProof
+from raftproof.proving.stages import ProofRun, ProofStage
 from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from raftproof.serving.torture.state_machine import MachineResult
 from raftspec.proof import RAFT

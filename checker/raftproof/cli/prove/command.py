@@ -14,33 +14,28 @@ from raftproof.checking.raft.rules import code_of, variant_name, variant_named
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.cli.prove.names import SUBJECTS, name_list, provable_names, resolve_name
+from raftproof.cli.prove.names import name_list, resolve_name
 from raftproof.cli.prove.ordering import find_suspects
-from raftproof.cli.prove.properties import PropertyReporter, plan_property
+from raftproof.cli.prove.properties import PropertyReporter
 from raftproof.cli.prove.report import Reporter
-from raftproof.cli.prove.stages import (
-    CustomQuorumStage,
-    ProofRun,
-    ProofStage,
-    QuorumStage,
-    RulesStage,
-    SpecificationStage,
-    Subject,
-)
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable
 from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.proving import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
-from raftproof.proving.code import theorems as code
 from raftproof.proving.code.quorums import with_quorum_rules
 from raftproof.proving.custom_quorums import names_servers
-from raftproof.proving.liveness import theorems as liveness
-from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.plan import SUBJECTS, plan_property, plan_subject, provable_names
 from raftproof.proving.report.document import ProofReport
-from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, load_certificate
-from raftspec.proof import RAFT
+from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE
+from raftproof.proving.stages import (
+    ProofRun,
+    ProofStage,
+    RulesStage,
+    Subject,
+)
 
 MAX_SEED = 2**31 - 1
 
@@ -184,7 +179,8 @@ def prove(
 
     if subject in SUBJECTS:
         stored = None if cold else certificate or BUILT_IN_CERTIFICATE
-        stages = plan_subject(subject, quorums, stored, write_certificate, rules_stage)
+        prove_overlap = quorums.prove_overlap if quorums.are_given else None
+        stages = plan_subject(subject, prove_overlap, stored, write_certificate, rules_stage)
         reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), verbose)
     else:
         planned = plan_property(subject, cold, variant is not None, rules_stage)
@@ -220,26 +216,6 @@ def refuse_ignored(
             raise UsageError(f"{option} applies only to prove raft: raftproof prove raft {option} ...")
 
 
-def plan_subject(
-    subject: str,
-    quorums: QuorumRules,
-    certificate: Path | None,
-    write_certificate: Path | None,
-    rules_stage: Callable[[Subject, list[str]], RulesStage],
-) -> list[ProofStage]:
-    """Return the stages that prove one of SUBJECTS, with the quick ones first."""
-    stages: list[ProofStage] = [CustomQuorumStage(quorums.prove_overlap)] if quorums.are_given else []
-    if subject in ("all", "quorum"):
-        stages.append(QuorumStage(quorum.THEOREMS))
-    if subject in ("all", "raft"):
-        stages.append(SpecificationStage(RAFT, load_certificate(certificate) if certificate else {}, write_certificate))
-    if subject in ("all", "code"):
-        stages.append(rules_stage("code", list(code.THEOREMS)))
-    if subject in ("all", "liveness"):
-        stages.append(rules_stage("liveness", list(liveness.THEOREMS)))
-    return stages
-
-
 def run_on_workers(reporter: Reporter, workers: int | None, ray: str | None, json: str | None) -> ProofReport:
     stdout = sys.stdout
     # While Ray runs, `tasks_on` sends stdout to stderr. If both are the terminal, the report may follow that detour,
@@ -273,13 +249,13 @@ def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], Non
                     stage.suspects = suspects
                     if suspects and run.subject == "all":  # otherwise a liveness bug would wait for three whole stages
                         running = stage
-                        stage.prove_some(suspects, tasks, on_result)
+                        stage.prove_some(suspects, tasks, on_result, status_on_stderr)
                     if stage.ends_the_run:
                         show(reporter.stage_lines(stage))
                         return
             for stage in run.stages:
                 running = stage
-                stage.prove(tasks, on_result)
+                stage.prove(tasks, on_result, status_on_stderr)
                 show(reporter.stage_lines(stage))
                 running = None
                 if stage.ends_the_run:

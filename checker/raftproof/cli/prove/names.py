@@ -1,46 +1,16 @@
 """The names that `raftproof prove` accepts: every subject, theorem and lemma that a proof prints."""
 
-from functools import cache
-
 from raftproof.checking.raft.suite import SUITE
 from raftproof.cli.prove.report import MAIN_THEOREMS
-from raftproof.cli.prove.stages import Subject
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, find_name, slug_of
 from raftproof.proving.code import theorems as code
-from raftproof.proving.liveness import theorems as liveness
-from raftproof.proving.liveness.logic import Lemma, RunFact
-from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.plan import QUORUM_OVERLAP, QUORUM_PROPERTIES, SUBJECTS, provable_names
 from raftproof.proving.report.theorems import INDENT
 from raftproof.proving.safety import induction
-from raftproof.proving.safety.dependencies import propositions_of
 from raftspec.proof import RAFT
 from raftspec.properties import CATALOGUE, REFINES_THE_SPECIFICATION
-
-SUBJECTS = ("all", "quorum", "raft", "code", "liveness")
-
-QUORUM_OVERLAP = "Quorum overlap"
-FAULT_TOLERANCE = "Fault tolerance"
-
-OVERLAP_THEOREMS = (
-    quorum.TWO_QUORUMS_SHARE_A_SERVER,
-    "Adding or removing one server is safe",
-    "Joint quorums overlap with old, new and joint quorums",
-)
-"""The theorems that justify the axioms of the specification."""
-
-QUORUM_PROPERTIES = {
-    QUORUM_OVERLAP: (
-        "any two quorums share a server, even during a single-server change or joint consensus",
-        OVERLAP_THEOREMS,
-    ),
-    FAULT_TOLERANCE: (
-        "2k+1 servers survive k failures, and 2k servers survive k-1 failures",
-        ("2k+1 servers survive k failures", "2k servers survive k-1 failures"),
-    ),
-}
-"""The statement of each property that consists of several theorems about quorums, and the names of those theorems."""
 
 SYNONYMS = {
     "Quorum intersection": QUORUM_OVERLAP,
@@ -60,32 +30,6 @@ RELATED_PROOFS = {
     "availability": "liveness",
 }
 """Names that users may try, and the proof that contains a theorem about the same subject."""
-
-
-def lemmas_about_runs(facts: list[RunFact]) -> dict[str, Lemma]:
-    """Return the lemmas among some facts and their direct or indirect premises, by name, the closest ones first."""
-    for fact in facts:  # grows meanwhile
-        facts += [premise for premise in dict.fromkeys(fact.premises) if premise not in facts]
-    return {fact.name.replace("_", " "): fact for fact in facts if isinstance(fact, Lemma)}
-
-
-@cache
-def liveness_lemmas() -> dict[str, tuple[str, Lemma]]:
-    """Return each lemma about runs by its name, with the theorem that proves it, which is the first that needs it."""
-    found: dict[str, tuple[str, Lemma]] = {}
-    for theorem, (_, conclusions) in liveness.CONCLUSIONS.items():
-        for name, lemma in lemmas_about_runs(list(conclusions)).items():
-            found.setdefault(name, (theorem, lemma))
-    return found
-
-
-def provable_names() -> dict[str, Subject]:
-    """Return the name of everything that can be proved on its own, with the subject that it belongs to."""
-    names: dict[str, Subject] = dict.fromkeys(QUORUM_PROPERTIES, "quorum")
-    names |= {theorem.name: "quorum" for theorem in quorum.THEOREMS}
-    names |= {proposition.name: "raft" for proposition in propositions_of(RAFT)}
-    names |= dict.fromkeys((*liveness.THEOREMS, *liveness_lemmas()), "liveness")
-    return names
 
 
 def resolve_name(given: str) -> str:

@@ -1,127 +1,28 @@
 """`raftproof prove PROPERTY`: the statement of one property, the lemmas that it rests on, and the verdict."""
 
-from collections.abc import Callable
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
 from raftproof.checking.raft.suite import SUITE
-from raftproof.cli.prove.names import (
-    FAULT_TOLERANCE,
-    OVERLAP_THEOREMS,
-    QUORUM_OVERLAP,
-    QUORUM_PROPERTIES,
-    lemmas_about_runs,
-    liveness_lemmas,
-    provable_names,
-)
 from raftproof.cli.prove.report import Reporter
-from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
 from raftproof.common.report.wrapping import SCREEN_LINES, wrapped
 from raftproof.common.verdict import Conclusion, Verdict
-from raftproof.common.wording import counted, sentence, slug_of
-from raftproof.proving.code import theorems as code
+from raftproof.common.wording import counted, slug_of
 from raftproof.proving.code.theorems import theorem_phrase
-from raftproof.proving.export.notation import formula_text
-from raftproof.proving.liveness import theorems as liveness
-from raftproof.proving.liveness.logic import RunFact
-from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.plan import FAULT_TOLERANCE, INTERMEDIATE_STEP, QUORUM_OVERLAP, QUORUM_PROPERTIES, NamedProperty
 from raftproof.proving.report.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
 from raftproof.proving.report.document import SYMBOLS
 from raftproof.proving.report.theorems import INDENT
 from raftproof.proving.results import describe_missing_proofs
-from raftproof.proving.safety.dependencies import dependencies_of, propositions_of, restrict
-from raftproof.proving.safety.portfolio import Certificate, load_certificate
-from raftspec.proof import RAFT
-
-FIRST_ARGUMENT_THEOREM = "Invariants"
-"""From this one on, the liveness theorems follow from the step lemmas, without reading the code."""
+from raftproof.proving.stages import ProofRun, ProofStage
 
 FRAME_LINES = 9
 """The lines that a screen needs besides the statement, the lemmas and the scope, such as the verdict and the prompt."""
-
-INTERMEDIATE_STEP = "An intermediate step."
 
 BEYOND_QUORUM_SIZES = (
     "To survive means that the remaining servers are a quorum. To prove that they also elect a leader and answer "
     "requests, run raftproof prove progress-despite-failures, which takes longer. To watch the implementation run "
     "with failed servers, use the command raftproof fault-tolerance."
 )
-
-MakeRulesStage = Callable[[Subject, list[str]], RulesStage]
-
-
-class SupportingLemma(NamedTuple):
-    """A lemma that a property rests on. With an `action`, it is about the states in which that action is enabled."""
-
-    name: str
-    meaning: str
-    action: str = ""
-
-
-@dataclass
-class NamedProperty:
-    """A property with the stages that prove it. The closest of its `lemmas` come first."""
-
-    name: str
-    subject: Subject
-    statement: str
-    stages: list[ProofStage]
-    lemmas: list[SupportingLemma] = field(default_factory=list)
-    formula: str | None = None
-
-
-def plan_property(name: str, cold: bool, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
-    """Plan the proof of a property. If `has_rules`, the proof also has to read the source of the user's rules."""
-    subject = provable_names()[name]
-    if subject == "quorum":
-        return plan_quorum_property(name)
-    if subject == "liveness":
-        return plan_liveness_property(name, has_rules, rules_stage)
-    planned = plan_safety_property(name, load_certificate(), cold)
-    if has_rules:
-        planned.stages.append(rules_stage("code", list(code.THEOREMS)))
-    return planned
-
-
-def plan_safety_property(name: str, certificate: Certificate, cold: bool) -> NamedProperty:
-    propositions = propositions_of(RAFT)
-    (wanted,) = (proposition for proposition in propositions if proposition.name == name)
-    needed = dependencies_of(wanted, RAFT, certificate)
-    specification = restrict(RAFT, [wanted, *needed])
-    stages: list[ProofStage] = [SpecificationStage(specification, {} if cold else certificate)]
-    if specification.axioms:
-        stages.insert(0, QuorumStage([theorem for theorem in quorum.THEOREMS if theorem.name in OVERLAP_THEOREMS]))
-    lemmas = [SupportingLemma(lemma.name, propositions[lemma].meaning, lemma.action) for lemma in needed]
-    proposition = propositions[wanted]
-    statement = proposition.meaning or INTERMEDIATE_STEP
-    if wanted.action:
-        statement += f" This lemma is about the states in which {wanted.action} is enabled."
-    return NamedProperty(name, "raft", statement, stages, lemmas, formula_text(proposition.formula))
-
-
-def plan_quorum_property(name: str) -> NamedProperty:
-    theorems = {theorem.name: theorem for theorem in quorum.THEOREMS}
-    if name not in QUORUM_PROPERTIES:
-        return NamedProperty(name, "quorum", theorems[name].meaning, [QuorumStage([theorems[name]])])
-    statement, part_names = QUORUM_PROPERTIES[name]
-    parts = [theorems[part_name] for part_name in part_names]
-    lemmas = [SupportingLemma(part.name, part.meaning) for part in parts]
-    return NamedProperty(name, "quorum", sentence(statement), [QuorumStage(parts)], lemmas)
-
-
-def plan_liveness_property(name: str, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
-    if name in liveness.THEOREMS:
-        theorem, statement = name, liveness.THEOREMS[name].meaning
-        premises: list[RunFact] = list(liveness.CONCLUSIONS[name][1]) if name in liveness.CONCLUSIONS else []
-    else:
-        theorem, lemma = liveness_lemmas()[name]
-        statement, premises = lemma.meaning, list(lemma.premises)
-    names = list(liveness.THEOREMS)
-    last = names.index(theorem)
-    # Each theorem proves only the lemmas that no earlier theorem needs, so all earlier theorems have to run.
-    first = 0 if has_rules else min(last, names.index(FIRST_ARGUMENT_THEOREM))
-    lemmas = [SupportingLemma(title, used.meaning) for title, used in lemmas_about_runs(premises).items()]
-    return NamedProperty(name, "liveness", statement, [rules_stage("liveness", names[first : last + 1])], lemmas)
 
 
 class PropertyReporter(Reporter):

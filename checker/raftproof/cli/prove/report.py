@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftproof.checking.raft.rules import variant_options
-from raftproof.cli.prove.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted
@@ -16,6 +15,7 @@ from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumpt
 from raftproof.proving.report.document import SYMBOLS, ProofReport, proof_document
 from raftproof.proving.report.refutation import advice_lines, refutation_document, refutation_lines
 from raftproof.proving.report.theorems import INDENT, counterexample_lines, theorem_lines, verdict_sentence
+from raftproof.proving.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftspec.proof import RAFT
 
 SHORT_CLAIMS = {

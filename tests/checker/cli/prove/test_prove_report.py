@@ -18,11 +18,12 @@ import pytest
 import z3
 
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.cli.prove.names import OVERLAP_THEOREMS, provable_names, resolve_name
+from raftproof.cli.prove.names import resolve_name
 from raftproof.common.verdict import Verdict
 from raftproof.common.wording import slug_of
 from raftproof.proving import TheoremResult
 from raftproof.proving.code.theorems import CodeOutcome
+from raftproof.proving.plan import OVERLAP_THEOREMS, provable_names
 from raftproof.proving.queries import Query, Theorem, answer_of, ask
 from raftproof.proving.safety import induction
 from raftproof.proving.safety.portfolio import Certificate
@@ -66,7 +67,7 @@ class FakeProvers:
 def provers(monkeypatch: pytest.MonkeyPatch) -> FakeProvers:
     fake = FakeProvers()
     monkeypatch.setattr(Theorem, "prove", lambda theorem: fake.outcome(theorem.name))
-    monkeypatch.setattr("raftproof.cli.prove.stages.prove_raft", fake.prove_raft)
+    monkeypatch.setattr("raftproof.proving.stages.prove_raft", fake.prove_raft)
     monkeypatch.setattr("raftproof.proving.code.theorems.results_in_turn", fake.results_in_turn)
     monkeypatch.setattr("raftproof.cli.prove.command.find_suspects", lambda *_: fake.suspects)
     return fake

@@ -3,26 +3,27 @@
 import time
 from bisect import insort
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import closing
+from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Literal
+from typing import Literal, Protocol
 
 from raftimpl.core.raft import Raft
-from raftproof.cli.progress import status_on_stderr
 from raftproof.common.files import write_file
 from raftproof.common.report.json_text import json_text
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed
-from raftproof.proving import CodeOptions, RuleResult, TheoremResult, conclusion_of, prove_raft
 from raftproof.proving.code import theorems as code
+from raftproof.proving.code.theorems import CodeOptions
 from raftproof.proving.liveness import theorems as liveness
 from raftproof.proving.queries import Theorem
 from raftproof.proving.quorum import theorems as quorum
-from raftproof.proving.results import describe_unattempted
+from raftproof.proving.quorum.rules import RuleResult
+from raftproof.proving.results import TheoremResult, conclusion_of, describe_unattempted
 from raftproof.proving.safety import induction
+from raftproof.proving.safety.induction import prove_raft
 from raftproof.proving.safety.portfolio import Certificate, certificate_document
 from raftspec.logic import Specification
 
@@ -41,6 +42,17 @@ CLAIMS = {
     "liveness": liveness.CLAIM,
 }
 """What a stage has shown if all its theorems are proved."""
+
+
+class Status(Protocol):
+    """A line on which a stage shows its progress."""
+
+    def show(self, text: str, at_once: bool = False) -> None:
+        """Replace the text of the line. The text may be dropped unless `at_once` is set."""
+
+
+OpenStatus = Callable[[str], AbstractContextManager[Status]]
+"""Shows a status line with the given title while a block runs."""
 
 
 @dataclass
@@ -79,7 +91,7 @@ class ProofStage(BaseResult):
         """Whether the later stages are pointless after the results of this stage."""
         return False
 
-    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+    def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         raise NotImplementedError
 
     def _record(self, on_result: OnResult, outcome: TheoremResult) -> None:
@@ -94,7 +106,7 @@ class QuorumStage(ProofStage):
         super().__init__("quorum", [theorem.name for theorem in theorems])
         self._arguments = theorems
 
-    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+    def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         for theorem in self._arguments:
             self._record(on_result, theorem.prove())
 
@@ -119,7 +131,7 @@ class CustomQuorumStage(ProofStage):
     def ends_the_run(self) -> bool:
         return self.verdict != "proved"
 
-    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+    def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         self._result = self._prove_overlap()
         outcomes = self._result.outcomes
         self.theorems = [outcome.name for outcome in outcomes]
@@ -137,9 +149,9 @@ class SpecificationStage(ProofStage):
         self._certificate = certificate
         self._output = output
 
-    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+    def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         started = time.monotonic()
-        with status_on_stderr("prove raft") as status:
+        with open_status("prove raft") as status:
 
             def progress(done: int, count: int, obligation: str) -> None:
                 status.show(f"{done} of {count} queries, {time.monotonic() - started:.0f} s")
@@ -180,16 +192,16 @@ class RulesStage(ProofStage):
     def ends_the_run(self) -> bool:
         return self.proof.refutation is not None
 
-    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
-        self.prove_some([*self.suspects, *self.theorems], tasks, on_result)
+    def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
+        self.prove_some([*self.suspects, *self.theorems], tasks, on_result, open_status)
 
-    def prove_some(self, names: Iterable[str], tasks: Tasks, on_result: OnResult) -> None:
+    def prove_some(self, names: Iterable[str], tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         """Prove those of the named theorems that belong to this stage and are unfinished, in the given order."""
         waiting = [name for name in dict.fromkeys(names) if name in self.unfinished]
         started = time.monotonic()
         count = len(self.theorems)
         running = code.results_in_turn(self._prove_theorem, waiting, tasks, tuple(self._results))
-        with status_on_stderr(f"prove {self.subject}") as status, closing(running):
+        with open_status(f"prove {self.subject}") as status, closing(running):
             status.show(f"{len(self.outcomes)} of {count} theorems", at_once=True)
             for result in running:
                 insort(self._results, result, key=lambda done: self.theorems.index(done.outcome.name))

@@ -1,0 +1,180 @@
+"""The plan of a proof: what can be proved by name, and which stages prove a whole subject or a single property."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.common.wording import sentence
+from raftproof.proving.code import theorems as code
+from raftproof.proving.export.notation import formula_text
+from raftproof.proving.liveness import theorems as liveness
+from raftproof.proving.liveness.logic import Lemma, RunFact
+from raftproof.proving.quorum import theorems as quorum
+from raftproof.proving.quorum.rules import RuleResult
+from raftproof.proving.safety.dependencies import dependencies_of, propositions_of, restrict
+from raftproof.proving.safety.portfolio import Certificate, load_certificate
+from raftproof.proving.stages import (
+    CustomQuorumStage,
+    ProofStage,
+    QuorumStage,
+    RulesStage,
+    SpecificationStage,
+    Subject,
+)
+from raftspec.proof import RAFT
+
+SUBJECTS = ("all", "quorum", "raft", "code", "liveness")
+
+QUORUM_OVERLAP = "Quorum overlap"
+FAULT_TOLERANCE = "Fault tolerance"
+
+OVERLAP_THEOREMS = (
+    quorum.TWO_QUORUMS_SHARE_A_SERVER,
+    "Adding or removing one server is safe",
+    "Joint quorums overlap with old, new and joint quorums",
+)
+"""The theorems that justify the axioms of the specification."""
+
+QUORUM_PROPERTIES = {
+    QUORUM_OVERLAP: (
+        "any two quorums share a server, even during a single-server change or joint consensus",
+        OVERLAP_THEOREMS,
+    ),
+    FAULT_TOLERANCE: (
+        "2k+1 servers survive k failures, and 2k servers survive k-1 failures",
+        ("2k+1 servers survive k failures", "2k servers survive k-1 failures"),
+    ),
+}
+"""The statement of each property that consists of several theorems about quorums, and the names of those theorems."""
+
+FIRST_ARGUMENT_THEOREM = "Invariants"
+"""From this one on, the liveness theorems follow from the step lemmas, without reading the code."""
+
+INTERMEDIATE_STEP = "An intermediate step."
+
+MakeRulesStage = Callable[[Subject, list[str]], RulesStage]
+
+
+class SupportingLemma(NamedTuple):
+    """A lemma that a property rests on. With an `action`, it is about the states in which that action is enabled."""
+
+    name: str
+    meaning: str
+    action: str = ""
+
+
+@dataclass
+class NamedProperty:
+    """A property with the stages that prove it. The closest of its `lemmas` come first."""
+
+    name: str
+    subject: Subject
+    statement: str
+    stages: list[ProofStage]
+    lemmas: list[SupportingLemma] = field(default_factory=list)
+    formula: str | None = None
+
+
+def lemmas_about_runs(facts: list[RunFact]) -> dict[str, Lemma]:
+    """Return the lemmas among some facts and their direct or indirect premises, by name, the closest ones first."""
+    for fact in facts:  # grows meanwhile
+        facts += [premise for premise in dict.fromkeys(fact.premises) if premise not in facts]
+    return {fact.name.replace("_", " "): fact for fact in facts if isinstance(fact, Lemma)}
+
+
+@cache
+def liveness_lemmas() -> dict[str, tuple[str, Lemma]]:
+    """Return each lemma about runs by its name, with the theorem that proves it, which is the first that needs it."""
+    found: dict[str, tuple[str, Lemma]] = {}
+    for theorem, (_, conclusions) in liveness.CONCLUSIONS.items():
+        for name, lemma in lemmas_about_runs(list(conclusions)).items():
+            found.setdefault(name, (theorem, lemma))
+    return found
+
+
+def provable_names() -> dict[str, Subject]:
+    """Return the name of everything that can be proved on its own, with the subject that it belongs to."""
+    names: dict[str, Subject] = dict.fromkeys(QUORUM_PROPERTIES, "quorum")
+    names |= {theorem.name: "quorum" for theorem in quorum.THEOREMS}
+    names |= {proposition.name: "raft" for proposition in propositions_of(RAFT)}
+    names |= dict.fromkeys((*liveness.THEOREMS, *liveness_lemmas()), "liveness")
+    return names
+
+
+def plan_subject(
+    subject: str,
+    prove_overlap: Callable[[], RuleResult] | None,
+    certificate: Path | None,
+    write_certificate: Path | None,
+    rules_stage: MakeRulesStage,
+) -> list[ProofStage]:
+    """Return the stages that prove one of SUBJECTS, with the quick ones first.
+
+    If the user has given custom quorums, `prove_overlap` proves that they overlap.
+    """
+    stages: list[ProofStage] = [CustomQuorumStage(prove_overlap)] if prove_overlap else []
+    if subject in ("all", "quorum"):
+        stages.append(QuorumStage(quorum.THEOREMS))
+    if subject in ("all", "raft"):
+        stages.append(SpecificationStage(RAFT, load_certificate(certificate) if certificate else {}, write_certificate))
+    if subject in ("all", "code"):
+        stages.append(rules_stage("code", list(code.THEOREMS)))
+    if subject in ("all", "liveness"):
+        stages.append(rules_stage("liveness", list(liveness.THEOREMS)))
+    return stages
+
+
+def plan_property(name: str, cold: bool, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
+    """Plan the proof of a property. If `has_rules`, the proof also has to read the source of the user's rules."""
+    subject = provable_names()[name]
+    if subject == "quorum":
+        return plan_quorum_property(name)
+    if subject == "liveness":
+        return plan_liveness_property(name, has_rules, rules_stage)
+    planned = plan_safety_property(name, load_certificate(), cold)
+    if has_rules:
+        planned.stages.append(rules_stage("code", list(code.THEOREMS)))
+    return planned
+
+
+def plan_safety_property(name: str, certificate: Certificate, cold: bool) -> NamedProperty:
+    propositions = propositions_of(RAFT)
+    (wanted,) = (proposition for proposition in propositions if proposition.name == name)
+    needed = dependencies_of(wanted, RAFT, certificate)
+    specification = restrict(RAFT, [wanted, *needed])
+    stages: list[ProofStage] = [SpecificationStage(specification, {} if cold else certificate)]
+    if specification.axioms:
+        stages.insert(0, QuorumStage([theorem for theorem in quorum.THEOREMS if theorem.name in OVERLAP_THEOREMS]))
+    lemmas = [SupportingLemma(lemma.name, propositions[lemma].meaning, lemma.action) for lemma in needed]
+    proposition = propositions[wanted]
+    statement = proposition.meaning or INTERMEDIATE_STEP
+    if wanted.action:
+        statement += f" This lemma is about the states in which {wanted.action} is enabled."
+    return NamedProperty(name, "raft", statement, stages, lemmas, formula_text(proposition.formula))
+
+
+def plan_quorum_property(name: str) -> NamedProperty:
+    theorems = {theorem.name: theorem for theorem in quorum.THEOREMS}
+    if name not in QUORUM_PROPERTIES:
+        return NamedProperty(name, "quorum", theorems[name].meaning, [QuorumStage([theorems[name]])])
+    statement, part_names = QUORUM_PROPERTIES[name]
+    parts = [theorems[part_name] for part_name in part_names]
+    lemmas = [SupportingLemma(part.name, part.meaning) for part in parts]
+    return NamedProperty(name, "quorum", sentence(statement), [QuorumStage(parts)], lemmas)
+
+
+def plan_liveness_property(name: str, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
+    if name in liveness.THEOREMS:
+        theorem, statement = name, liveness.THEOREMS[name].meaning
+        premises: list[RunFact] = list(liveness.CONCLUSIONS[name][1]) if name in liveness.CONCLUSIONS else []
+    else:
+        theorem, lemma = liveness_lemmas()[name]
+        statement, premises = lemma.meaning, list(lemma.premises)
+    names = list(liveness.THEOREMS)
+    last = names.index(theorem)
+    # Each theorem proves only the lemmas that no earlier theorem needs, so all earlier theorems have to run.
+    first = 0 if has_rules else min(last, names.index(FIRST_ARGUMENT_THEOREM))
+    lemmas = [SupportingLemma(title, used.meaning) for title, used in lemmas_about_runs(premises).items()]
+    return NamedProperty(name, "liveness", statement, [rules_stage("liveness", names[first : last + 1])], lemmas)
