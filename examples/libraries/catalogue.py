@@ -9,7 +9,7 @@ from examples.libraries import toolchains
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.kit.projects import KITS
 
-ADAPTERS = Path(__file__).parent
+CASE_STUDIES = Path(__file__).parent
 
 
 class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -36,12 +36,12 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def library_names() -> list[str]:
     """Return the directories of the libraries, without the templates."""
-    return sorted(path.parent.name for path in ADAPTERS.glob("*/adapter.toml"))
+    return sorted(path.parent.name for path in CASE_STUDIES.glob("*/adapter.toml"))
 
 
 def directory_of(name: str) -> Path:
     """Return the directory of a library, such as "etcd_raft", or of a template, such as "templates/go"."""
-    return (KITS if name.startswith("templates/") else ADAPTERS) / name
+    return (KITS if name.startswith("templates/") else CASE_STUDIES) / name
 
 
 def describe(name: str) -> Description:
@@ -72,7 +72,7 @@ def build_program(directory: Path, description: Description) -> tuple[str, ...]:
         case "go":
             flags += ("-cover", f"-coverpkg=.,{description.package}/...") if description.package else ()
             flags += (f"-modfile={directory / 'go.mod'}",) if description.source else ()
-            source = ADAPTERS / description.source if description.source else directory
+            source = CASE_STUDIES / description.source if description.source else directory
             return (str(toolchains.go_program(source, directory.name, command=("build", *flags))),)
         case "rust":
             return (str(toolchains.rust_program(directory, flags)),)

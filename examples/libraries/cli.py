@@ -42,7 +42,7 @@ exit codes: 0 accept or holds, 1 reject or violated, 2 invalid arguments or a
 
 def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog="adapters",
+        prog="libraries",
         usage=USAGE,
         description=DESCRIPTION,
         epilog=EPILOG,
@@ -89,7 +89,7 @@ def main(arguments: Sequence[str]) -> int:
         tool = ["check", "--adapter"] if chosen.check else ["judge", "adapter"]
         return run_raftproof([*tool, shlex.join(command), *judge_options])
     except RaftproofError as error:
-        print(f"adapters: {error}", file=sys.stderr)
+        print(f"libraries: {error}", file=sys.stderr)
         return USAGE_ERROR
 
 

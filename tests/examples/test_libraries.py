@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from examples.libraries import catalogue, toolchains
-from examples.libraries.catalogue import ADAPTERS, describe, library_names
+from examples.libraries.catalogue import CASE_STUDIES, describe, library_names
 from examples.libraries.cli import main
 from raftproof.kit.projects import TEMPLATES
 from tests.support import toolchains as support
@@ -20,7 +20,7 @@ def mine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Return the directory of a new library "mine": a copy of the template, as README.md describes."""
     if shutil.which("cc") is None:
         support.missing("cc is not installed")
-    monkeypatch.setattr(catalogue, "ADAPTERS", tmp_path)
+    monkeypatch.setattr(catalogue, "CASE_STUDIES", tmp_path)
     monkeypatch.setattr(toolchains, "BUILD", tmp_path / "build")
     yield shutil.copytree(TEMPLATES / "c", tmp_path / "mine")
     toolchains.c_program.cache_clear()
@@ -30,10 +30,10 @@ def mine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 def test_a_library_is_listed_and_documented(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([]) == 0
     assert f"\n{name} " in capsys.readouterr().out
-    readme = (ADAPTERS / name / "README.md").read_text(encoding="utf-8")
+    readme = (CASE_STUDIES / name / "README.md").read_text(encoding="utf-8")
     assert f"python -m examples.libraries {name}" in readme
     assert describe(name).version in readme
-    assert f"]({name})" in (ADAPTERS / "README.md").read_text(encoding="utf-8")
+    assert f"]({name})" in (CASE_STUDIES / "README.md").read_text(encoding="utf-8")
 
 
 def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:

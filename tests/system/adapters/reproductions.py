@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS, describe
+from examples.libraries.catalogue import CASE_STUDIES, describe
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterOptions
@@ -81,7 +81,7 @@ class Reproduction:
 
     def _keep(self, library: str, options: tuple[str, ...], lines: list[str]) -> None:
         name = self._test.__name__.removeprefix("test_").replace("_", "-")
-        path = ADAPTERS / library / "reproductions" / f"{name}.txt"
+        path = CASE_STUDIES / library / "reproductions" / f"{name}.txt"
         description = describe(library)
         options = (*description.arguments, *options)
         go_flags = description.build if description.toolchain == "go" else ()
@@ -89,7 +89,7 @@ class Reproduction:
             f"{description.name} {description.version}: {name.replace('-', ' ')}.",
             *inspect.cleandoc(self._test.__doc__).splitlines(),
             "",
-            f"To run it: examples/libraries/reproduce.sh {path.relative_to(ADAPTERS.parents[1])}",
+            f"To run it: examples/libraries/reproduce.sh {path.relative_to(CASE_STUDIES.parents[1])}",
             "Each line is a request to the adapter. A message is lost unless a request delivers it.",
             *([f"Build flags: {' '.join(go_flags)}"] if go_flags else []),
             *([f"Options: {' '.join(options)}"] if options else []),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS, describe
+from examples.libraries.catalogue import CASE_STUDIES, describe
 from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from tests.support.toolchains import adapter
 
@@ -15,7 +15,7 @@ MicroRaft (seed 105) has come from them."""
 
 def judged(library: str, **options: object) -> AdapterJudgement:
     command = adapter(library, *describe(library).options)
-    return judge_adapter(command, baseline=ADAPTERS / library / "baseline.toml", **options)
+    return judge_adapter(command, baseline=CASE_STUDIES / library / "baseline.toml", **options)
 
 
 @pytest.mark.parametrize("library", ["etcd_raft", *LIBRARIES])

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.catalogue import CASE_STUDIES
 from examples.libraries.toolchains import go_program
 from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
@@ -61,7 +61,7 @@ def test_a_removed_leader_answers_a_stale_read(etcd_raft: Path) -> None:
 
 
 def test_the_stale_read_without_raftproof(etcd_raft: Path) -> None:
-    program = go_program(ADAPTERS / "etcd_raft", "etcd_stale_read", "./stale_read", ("build", "-tags", "with_tla"))
+    program = go_program(CASE_STUDIES / "etcd_raft", "etcd_stale_read", "./stale_read", ("build", "-tags", "with_tla"))
 
     def output(*options: str) -> list[str]:
         return subprocess.run([program, *options], capture_output=True, text=True, check=True).stdout.splitlines()

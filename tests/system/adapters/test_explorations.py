@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.catalogue import CASE_STUDIES
 from examples.libraries.toolchains import BUILD
 from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
@@ -38,6 +38,6 @@ def test_the_stale_read_without_raftproof() -> None:
     command = ["cargo", "run", "--quiet", "--locked", "--example", "stale_read"]
     environment = os.environ | {"CARGO_TARGET_DIR": str(BUILD / "cargo")}
     done = subprocess.run(
-        command, cwd=ADAPTERS / "raft_rs", env=environment, capture_output=True, text=True, check=True
+        command, cwd=CASE_STUDIES / "raft_rs", env=environment, capture_output=True, text=True, check=True
     )
     assert done.stdout == "server 2 has committed a write at index 4\nserver 1 answers a later read at index 2\n"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.threads.api import replay_threads
 from raftproof.judging.threads.generator import INGREDIENTS, RANDOM_ROUNDS, schedule_for
@@ -14,7 +14,7 @@ from raftproof.judging.threads.program import build_simulation
 from raftproof.judging.threads.reproductions import detailed_run
 from tests.support.toolchains import go_program, supported_go
 
-FOLDER = ADAPTERS / "hashicorp_raft"
+FOLDER = CASE_STUDIES / "hashicorp_raft"
 
 LIVENESS = "Liveness Under Synchrony"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.findings import reproductions
 from raftproof.judging.adapter.protocol import StoppedError
@@ -14,7 +14,7 @@ from tests.system.adapters.support import ask_among, self_check_answers, violate
 TIMEOUT_TICKS = 8
 """Two seconds: the timeout of a request and of a fetch, and the longest election timeout."""
 
-BASELINE = ADAPTERS / "kafka" / "baseline.toml"
+BASELINE = CASE_STUDIES / "kafka" / "baseline.toml"
 SEEDS = (1, 2, 3)
 
 KNOWN_GUARDS = {"Apply.configuration", "Restart.role", "step-down-when-removed"}

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.catalogue import CASE_STUDIES
 from examples.libraries.faulty import FAULTS, with_fault
 from examples.libraries.toolchains import python_command
 from raftproof.judging.adapter import ScriptedCluster, scripted
@@ -31,7 +31,7 @@ def command(version: str, *options: str) -> list[str]:
     if version == NEW:
         return adapter("pysyncobj", *options)
     with building():
-        return [*python_command(ADAPTERS / "pysyncobj/adapter.py", f"requirements-{version}.txt"), *options]
+        return [*python_command(CASE_STUDIES / "pysyncobj/adapter.py", f"requirements-{version}.txt"), *options]
 
 
 def first_fault(cluster: ScriptedCluster) -> Violation:

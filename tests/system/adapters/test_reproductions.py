@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from examples.libraries.catalogue import ADAPTERS
+from examples.libraries.catalogue import CASE_STUDIES
 from examples.libraries.toolchains import BUILD
 from raftproof.judging.adapter.process import AdapterProcess
 from tests.support.toolchains import adapter
 
-SCRIPT = ADAPTERS / "reproduce.sh"
+SCRIPT = CASE_STUDIES / "reproduce.sh"
 
 ONE_FOR_EACH_TOOLCHAIN = [
     ("dragonboat", "a-majority-elects-no-leader-if-an-observer-missed-its-promotion", ["-observers"]),
@@ -33,7 +33,7 @@ def test_the_script_gets_the_responses_of_the_test(library: str, name: str, opti
         directory for directory in os.get_exec_path() if Path(directory) != Path(sys.executable).parent
     ]
     environment = os.environ | {"PATH": os.pathsep.join(without_raftproof), "CARGO_TARGET_DIR": str(BUILD / "cargo")}
-    file = ADAPTERS / library / "reproductions" / f"{name}.txt"
+    file = CASE_STUDIES / library / "reproductions" / f"{name}.txt"
     output = subprocess.run([SCRIPT, file], env=environment, capture_output=True, text=True, check=True).stdout
 
     lines = [line for line in output.splitlines() if not line.startswith("#")]
