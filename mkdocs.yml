@@ -100,7 +100,7 @@ nav:
       - Performance: reference/performance.md
   - Design:
       - Other tools and the paper: design/comparison.md
-      - Four behaviours to know: design/stories.md
+      - Four behaviours to know: design/behaviours.md
       - Architecture: design/architecture.md
       - How exploration works: design/exploration.md
       - How the server works: design/server.md

@@ -60,7 +60,7 @@ def on_post_build(config: Any) -> None:
     """Run the commands that write the embedded pages, and prepare the search."""
     write_offline_search(Path(config.site_dir))
     write_home_counterexample(read_readme(config), Path(config.site_dir))
-    for command, name in STORY.findall(Path(config.docs_dir, "design/stories.md").read_text(encoding="utf-8")):
+    for command, name in STORY.findall(Path(config.docs_dir, "design/behaviours.md").read_text(encoding="utf-8")):
         if main([*split_command(command), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
 
@@ -113,7 +113,7 @@ def on_page_markdown(markdown: str, page: Any, config: Any, **_: Any) -> str:
     match page.file.src_uri:
         case "reference/commands.md":
             return markdown + commands()
-        case "design/stories.md":
+        case "design/behaviours.md":
             page.meta["hide"] = ["navigation", "toc"]
             return STORY.sub(embed_story, markdown)
         case "design/claims.md":

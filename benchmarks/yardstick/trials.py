@@ -19,9 +19,9 @@ from benchmarks.yardstick.results import Budget, FindingKind, MutantFinding, Out
 from benchmarks.yardstick.schemata import Mutant, Schemata
 
 from raftproof.judging.adapter import judge_adapter
-from raftproof.judging.adapter.findings.reproductions import deviation_symptoms, violation_symptom
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.replay import END_OF_RUN, Schedule, replay
+from raftproof.judging.adapter.reproductions.reproduction import deviation_symptoms, violation_symptom
 from raftproof.judging.adapter.suite.scheduler import METHODS
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, DeviationKind, Symptom
 from raftproof.oracle.errors import NoResponseError

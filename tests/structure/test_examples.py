@@ -20,7 +20,7 @@ import pytest
 
 from raftproof.checking.raft import Bounds
 from raftproof.checking.report.counterexample_file import load, narrated, replay
-from raftproof.judging.adapter.findings.saved import read_schedule
+from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.narration.records import Narration
 from raftproof.narration.svg import svg

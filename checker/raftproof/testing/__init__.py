@@ -16,11 +16,11 @@ if find_spec("hypothesis") is None:
     raise missing_extra("raftproof.testing", "testing")
 
 from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, RequestVote, RequestVoteResponse
+from raftproof.testing.cluster_schedules import RandomSchedule, schedules, script
 from raftproof.testing.clusters import assert_follows_raft
+from raftproof.testing.delivery_strategy import deliveries
 from raftproof.testing.handlers import assert_allowed
-from raftproof.testing.reached import deliveries
 from raftproof.testing.records import Delivery, Entry, State
-from raftproof.testing.runs import RandomSchedule, schedules, script
 
 __all__ = [
     "AppendEntries",

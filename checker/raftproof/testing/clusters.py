@@ -8,8 +8,12 @@ from raftimpl.core.raft import Raft
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.wording import listed_briefly
 from raftproof.judging.adapter.api import judgement_of_replay
-from raftproof.judging.adapter.findings.baseline import AcceptedDeviation, entries_for, is_accepted
-from raftproof.judging.adapter.findings.reproductions import (
+from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
+from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
+from raftproof.judging.adapter.protocol import AdapterError
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import FinishedRun, replay
+from raftproof.judging.adapter.reproductions.reproduction import (
     deviation_symptoms,
     explanation_of,
     find_turning_point,
@@ -18,19 +22,15 @@ from raftproof.judging.adapter.findings.reproductions import (
     shrunk_reproduction,
     violation_symptom,
 )
-from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
-from raftproof.judging.adapter.protocol import AdapterError
-from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.adapter.replay import FinishedRun, replay
 from raftproof.judging.adapter.suite.capability_checks import doubtful_features, failed_trials
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import story_block
 from raftproof.kit import Cluster, Host, Server
 from raftproof.narration.steps_text import SEE_THE_PAGE
+from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
 from raftproof.testing.integration import GAPS, is_reported
 from raftproof.testing.reports import advice_row, example_lines, report_columns
-from raftproof.testing.runs import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
 
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 

@@ -10,14 +10,14 @@ from raftproof.common.arguments import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.report.wrapping import wrapped
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.findings.reproductions import explanation_of
+from raftproof.judging.adapter.reproductions.reproduction import explanation_of
 from raftproof.judging.report.content import ReportRow
 from raftproof.judging.report.text import INDENT, row_lines
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.validator import TraceValidator
 from raftproof.oracle import steps as msg
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.testing.duties import STEP_DUTIES, HandledMessage
+from raftproof.testing.handler_duties import STEP_DUTIES, HandledMessage
 from raftproof.testing.records import Delivery, Entry, Figure2Message, State, source_of
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 

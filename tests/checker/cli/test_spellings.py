@@ -16,8 +16,8 @@ from raftproof.cli.prove.names import resolve_name
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.imports import USER_MODULES
 from raftproof.common.wording import find_name, slug_of
+from raftproof.judging.adapter.baseline.file_format import entries_for
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.findings.baseline import entries_for
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
 from raftproof.proving import CodeOptions
 from raftproof.proving.code import theorems as code

@@ -33,7 +33,7 @@ from raftproof.common.verdict import NEGATIVE, POSITIVE, BaseResult, Conclusion,
 from raftproof.judging.adapter import AdapterResult
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.verdict import AdapterJudgement
-from raftproof.judging.findings.judgement import SuiteJudgement
+from raftproof.judging.findings.suite_judgement import SuiteJudgement
 from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history.result import HistoryJudgement
 from raftproof.judging.judgement import Judgement, document_of
@@ -64,7 +64,7 @@ from raftproof.proving.stages import ProofRun, ProofStage
 from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from raftproof.serving.torture.state_machine import MachineResult
 from raftspec.proof import RAFT
-from tests.checker.judging.adapter.explore.support import checked
+from tests.checker.judging.adapter.model_checking.support import checked
 from tests.structure.test_source_rules import sources
 
 PROVED = TheoremResult("A theorem", "", "", "proved", 0)

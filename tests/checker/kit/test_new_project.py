@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from raftproof.cli.main import main
-from raftproof.judging.adapter.findings.baseline import HEADING
+from raftproof.judging.adapter.baseline.file_format import HEADING
 from raftproof.kit.projects import LANGUAGES, STYLES, render_project
 from tests.conftest import ROOT
 from tests.support import toolchains

@@ -26,8 +26,8 @@ from raftproof.testing import (
     assert_allowed,
     deliveries,
 )
-from raftproof.testing.duties import STEP_DUTIES
-from raftproof.testing.reached import reached_deliveries
+from raftproof.testing.delivery_strategy import reached_deliveries
+from raftproof.testing.handler_duties import STEP_DUTIES
 from tests.checker.testing.planted import HANDLER_BUGS, handler
 from tests.conftest import ROOT, THOROUGH
 from tests.support.seeds import SEED_OFFSET

@@ -4,8 +4,8 @@ import pytest
 
 from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter
-from raftproof.judging.adapter.findings import reproductions
 from raftproof.judging.adapter.protocol import StoppedError
+from raftproof.judging.adapter.reproductions import reproduction as reproductions
 from raftproof.oracle.steps import PreVote
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

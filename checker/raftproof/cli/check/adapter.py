@@ -17,12 +17,12 @@ from raftproof.cli.progress import progress_on_stderr
 from raftproof.common.errors import UsageError
 from raftproof.common.files import write_file
 from raftproof.judging.adapter.capabilities import capabilities_of
-from raftproof.judging.adapter.explore.api import check_adapter
-from raftproof.judging.adapter.explore.bounds import DEFAULT_EXPLORATIONS, OF_OUR_CORE, explorations_for
-from raftproof.judging.adapter.explore.result import AdapterResult
-from raftproof.judging.adapter.explore.search import ExplorationSummary
-from raftproof.judging.adapter.findings.saved import write_schedule
+from raftproof.judging.adapter.model_checking.api import check_adapter
+from raftproof.judging.adapter.model_checking.bounds import DEFAULT_EXPLORATIONS, OF_OUR_CORE, explorations_for
+from raftproof.judging.adapter.model_checking.result import AdapterResult
+from raftproof.judging.adapter.model_checking.search import ExplorationSummary
 from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.adapter.starting import running
 from raftproof.judging.report import explorations as report
 from raftproof.narration.page import Page, html

@@ -20,7 +20,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.imports import interpreter_command
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.api import judge_adapter, replay_schedule, write_baseline
-from raftproof.judging.adapter.findings.baseline import read_baseline
+from raftproof.judging.adapter.baseline.file_format import read_baseline
 from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.suite.scheduler import METHODS
 from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus

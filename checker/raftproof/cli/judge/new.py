@@ -11,7 +11,7 @@ from raftproof.cli.exits import SUCCESS
 from raftproof.common.errors import known_name
 from raftproof.common.files import write_file
 from raftproof.common.report.wrapping import wrapped
-from raftproof.judging.adapter.findings.baseline import HEADING
+from raftproof.judging.adapter.baseline.file_format import HEADING
 from raftproof.kit.projects import LANGUAGES, STYLES, write_project
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")

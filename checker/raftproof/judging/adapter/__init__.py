@@ -6,7 +6,7 @@ From the outside in:
 - `self_check` tests the adapter, whose `capabilities` list the supported features. `schedules` and `tapes` choose
   events.
 - `duties` checks in each step what a server must do, and `recovery` whether the whole cluster makes progress.
-- `findings` explains failed runs, using `replay` and `shrinking`. `descriptions` describes events for reports.
+- `reproductions` explains failed runs, using `replay` and `shrinking`. `descriptions` describes events for reports.
 - `coverage` finds the inputs that were never sent, and the library's code that never ran.
 - `cluster` is the only driver: it sends each event to the adapter, and each step of the response to the oracle.
   `network` stores the messages in flight.
@@ -14,7 +14,7 @@ From the outside in:
   `starting` creates an adapter from a command or a server class.
 - `reference` is the adapter for our own implementation, and `queued_reference` is a variant with pending writes.
 
-`explore` is no part of the judge. It searches small clusters exhaustively, for `raftproof check --adapter`.
+`model_checking` is no part of the judge. It searches small clusters exhaustively, for `raftproof check --adapter`.
 """
 
 from typing import TYPE_CHECKING
@@ -23,8 +23,8 @@ from raftproof.common.imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.judging.adapter.api import judge_adapter, replay_schedule, write_baseline
-    from raftproof.judging.adapter.explore.api import check_adapter
-    from raftproof.judging.adapter.explore.result import AdapterResult
+    from raftproof.judging.adapter.model_checking.api import check_adapter
+    from raftproof.judging.adapter.model_checking.result import AdapterResult
     from raftproof.judging.adapter.schedules.scripted import ScriptedCluster, scripted
     from raftproof.judging.adapter.verdict import AdapterJudgement
 
@@ -40,4 +40,4 @@ __all__ = [
 ]
 
 # `python -m raftproof.judging.adapter.reference` does not need the judge.
-__getattr__ = lazy_exports(__name__, __all__, ("schedules.scripted", "api", "explore.api"))
+__getattr__ = lazy_exports(__name__, __all__, ("schedules.scripted", "api", "model_checking.api"))

@@ -12,34 +12,34 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.tasks import tasks_on
-from raftproof.judging.adapter.capabilities import capabilities_of
-from raftproof.judging.adapter.coverage.gaps import CodeCoverage
-from raftproof.judging.adapter.coverage.measurement import measure_coverage
-from raftproof.judging.adapter.coverage.recording import CoverageRecording
-from raftproof.judging.adapter.findings.baseline import (
-    AcceptedDeviation,
-    Baseline,
-    append_to_baseline,
-    entries_for,
-    read_baseline,
-)
-from raftproof.judging.adapter.findings.earlier import read_earlier_findings
-from raftproof.judging.adapter.findings.known import (
+from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
     check_entries,
     new_entries,
     new_faults_in,
     patterns_of,
 )
-from raftproof.judging.adapter.findings.reproductions import (
+from raftproof.judging.adapter.baseline.file_format import (
+    AcceptedDeviation,
+    Baseline,
+    append_to_baseline,
+    entries_for,
+    read_baseline,
+)
+from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.coverage.measurement import measure_coverage
+from raftproof.judging.adapter.coverage.recording import CoverageRecording
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
+from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
+from raftproof.judging.adapter.replay import FinishedRun, impossible_events, replay
+from raftproof.judging.adapter.reproductions.reproduction import (
     deviation_symptoms,
     find_turning_point,
     reproduction_of,
 )
-from raftproof.judging.adapter.findings.saved import SavedSchedule, read_schedule
-from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
-from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
-from raftproof.judging.adapter.replay import FinishedRun, impossible_events, replay
+from raftproof.judging.adapter.reproductions.save_folder import read_earlier_findings
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, read_schedule
 from raftproof.judging.adapter.starting import AdapterOrCommand, is_command, require_importable, running
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, SuitePlan
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus

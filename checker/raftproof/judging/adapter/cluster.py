@@ -16,9 +16,9 @@ from raftproof.judging.adapter.clocks import (
 )
 from raftproof.judging.adapter.descriptions import describe_difference, describe_event
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.duties.history import RunHistory
 from raftproof.judging.adapter.duties.monitor import DutyMonitor, Neglect
-from raftproof.judging.adapter.duties.views import ReportedServer, view_of
+from raftproof.judging.adapter.duties.reported_state import ReportedServer, view_of
+from raftproof.judging.adapter.duties.run_history import RunHistory
 from raftproof.judging.adapter.network import SentMessages
 from raftproof.judging.adapter.protocol import (
     BEGIN,

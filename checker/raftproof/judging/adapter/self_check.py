@@ -12,7 +12,6 @@ from typing import Any, Literal, NamedTuple
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.descriptions import describe_event, describe_result
-from raftproof.judging.adapter.findings.saved import story_in_words
 from raftproof.judging.adapter.liveness import Stall, recover
 from raftproof.judging.adapter.protocol import (
     Adapter,
@@ -26,6 +25,7 @@ from raftproof.judging.adapter.protocol import (
     failure_text,
 )
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
+from raftproof.judging.adapter.reproductions.saved_schedules import story_in_words
 from raftproof.judging.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
 from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network

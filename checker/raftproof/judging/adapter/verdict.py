@@ -9,15 +9,15 @@ from typing import NamedTuple
 from raftproof.common.verdict import report_module
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter import liveness as recovery
+from raftproof.judging.adapter.baseline.comparison import CheckedEntry
+from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.capabilities import Capabilities
-from raftproof.judging.adapter.coverage.gaps import CodeCoverage
 from raftproof.judging.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
-from raftproof.judging.adapter.findings.known import CheckedEntry
-from raftproof.judging.adapter.findings.reproductions import Reproduction
 from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
 from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
 from raftproof.judging.adapter.suite.batch_kinds import ProbePart, ScriptPart, SuitePart, TapePart
@@ -25,7 +25,7 @@ from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.judging.adapter.suite.saved_findings import EarlierFinding
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
-from raftproof.judging.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
+from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.validator import TraceValidator

@@ -5,7 +5,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar, get_args
 
-from raftproof.judging.findings.causes import DeviatingStep
+from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FaultClass, Symptom
 from raftproof.judging.judgement import Violation
 from raftspec import properties

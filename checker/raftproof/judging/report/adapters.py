@@ -7,11 +7,11 @@ from pathlib import Path
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.wording import counted, listed, listed_briefly, server_phrase
+from raftproof.judging.adapter.baseline.file_format import is_accepted, severity_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.findings.baseline import is_accepted, severity_of
-from raftproof.judging.adapter.findings.mistakes import UNGUARDED
-from raftproof.judging.adapter.findings.reproductions import Reproduction
 from raftproof.judging.adapter.protocol import StackFrame
+from raftproof.judging.adapter.reproductions.apply_and_read_causes import UNGUARDED
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch
 from raftproof.judging.findings.merging import Finding
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS

@@ -12,8 +12,8 @@ import msgspec
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.wording import span
-from raftproof.judging.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.judging.findings.merging import AnyReproduction, Finding, R
+from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
 from raftproof.narration.records import Narration
 
 PAGE_NAME = "report.html"

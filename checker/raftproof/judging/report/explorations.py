@@ -8,10 +8,10 @@ from typing import Any
 from raftproof.checking.report.text import row
 from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, counted_states, join_lines, listed
-from raftproof.judging.adapter.explore.bounds import in_words
-from raftproof.judging.adapter.explore.result import AdapterResult
-from raftproof.judging.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
-from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.model_checking.bounds import in_words
+from raftproof.judging.adapter.model_checking.result import AdapterResult
+from raftproof.judging.adapter.model_checking.search import MAX_HIDDEN_STEPS, ExplorationSummary
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.content import ReportRow, ShownFinding, ShownReproduction, shown_findings

@@ -5,9 +5,9 @@ from typing import Any
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.wording import counted, listed
-from raftproof.judging.adapter.findings.known import CheckedEntry
-from raftproof.judging.adapter.findings.patterns import ANY_CAUSE
-from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.baseline.comparison import CheckedEntry
+from raftproof.judging.adapter.reproductions.fault_patterns import ANY_CAUSE
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.content import CoverageSection, ReportRow
 

@@ -22,10 +22,10 @@ from raftproof.checking.raft.process import CrashWithin
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.capabilities import capabilities_of
-from raftproof.judging.adapter.explore.audit import audit, replay_new_state
-from raftproof.judging.adapter.explore.bounds import in_words, require_capable
-from raftproof.judging.adapter.explore.library import Library, UnsoundHashError
-from raftproof.judging.adapter.explore.process import (
+from raftproof.judging.adapter.model_checking.bounds import in_words, require_capable
+from raftproof.judging.adapter.model_checking.hash_audit import audit, replay_new_state
+from raftproof.judging.adapter.model_checking.library_states import Library, UnsoundHashError
+from raftproof.judging.adapter.model_checking.process import (
     CLIENT_REQUESTS,
     FIRST_WRITES,
     EndlessStateError,
@@ -34,14 +34,13 @@ from raftproof.judging.adapter.explore.process import (
     LibrarySteps,
     ModelInput,
 )
-from raftproof.judging.adapter.explore.system import (
+from raftproof.judging.adapter.model_checking.system import (
     LibraryConstraint,
     library_properties,
     library_system,
     node_of,
     of_library,
 )
-from raftproof.judging.adapter.findings.saved import SavedSchedule
 from raftproof.judging.adapter.protocol import (
     BEGIN,
     Adapter,
@@ -51,6 +50,7 @@ from raftproof.judging.adapter.protocol import (
     ClusterSetup,
     begin_run,
 )
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.report.narrators.library import LibraryNarrator
 from raftproof.judging.trace.guards import GUARDS
 from raftproof.model import Deferral, Envelope, Property, Step, System, Value

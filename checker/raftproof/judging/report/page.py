@@ -11,8 +11,8 @@ from textwrap import dedent
 
 from raftproof.common.files import read_file, write_file
 from raftproof.common.wording import counted, printable, sentence
-from raftproof.judging.adapter.findings.earlier import saved_files, set_aside
-from raftproof.judging.adapter.findings.saved import write_schedule
+from raftproof.judging.adapter.reproductions.save_folder import saved_files, set_aside
+from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.report.content import (
     PAGE_NAME,
     FindingsReport,

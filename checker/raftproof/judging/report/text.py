@@ -8,7 +8,7 @@ from textwrap import shorten
 
 from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, join_lines
-from raftproof.judging.findings.judgement import REST_OF_THE_SUITE
+from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE
 from raftproof.judging.findings.symptoms import VIOLATIONS
 from raftproof.judging.report.content import (
     PAGE_NAME,

@@ -5,8 +5,8 @@ from itertools import groupby
 from typing import get_args
 
 from raftproof.common.wording import counted
-from raftproof.judging.adapter.coverage.gaps import CodeCoverage, CodeGap
 from raftproof.judging.adapter.coverage.inputs import UnseenInput, UnseenReason
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage, CodeGap
 from raftproof.judging.report.content import CoverageSection, ReportRow, SourceExcerpt, SourceListing
 
 CODE_TITLE = "Library code that never ran"

@@ -12,8 +12,8 @@ from raftproof.common.errors import UsageError, known_name
 from raftproof.common.tasks import require_valid_workers, tasks_on
 from raftproof.common.wording import listed
 from raftproof.judging.findings.budget import SuiteProgress, require_valid_budget
-from raftproof.judging.findings.judgement import SkippedPart
 from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.findings.symptoms import REPLAY
 from raftproof.judging.threads.generator import INGREDIENTS, Ingredient
 from raftproof.judging.threads.monitor import violations_in

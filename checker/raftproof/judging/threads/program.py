@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.common.errors import UsageError
-from raftproof.judging.findings.judgement import SkippedPart
+from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.threads.events import DETAILS, RECORD, RunEvent, events_in
 from raftproof.judging.threads.goruntime.overlay import Overlay
 from raftproof.judging.threads.goruntime.process import ProcessResult, run_program

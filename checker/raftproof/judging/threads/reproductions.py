@@ -10,7 +10,7 @@ import msgspec
 
 from raftproof.common.errors import FormatError
 from raftproof.common.saved_files import FileKind, read_saved
-from raftproof.judging.findings.causes import DeviatingStep
+from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.judgement import Violation
 from raftproof.judging.threads.diagnosis.causes import find_cause

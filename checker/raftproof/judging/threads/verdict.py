@@ -6,8 +6,8 @@ from typing import get_args
 
 from raftproof.common.verdict import report_module
 from raftproof.common.wording import counted, listed_briefly
-from raftproof.judging.findings.judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.merging import Finding, merge_findings
+from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import FaultClass, Symptom
 from raftproof.judging.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.judging.threads.reproductions import RunReproduction

@@ -10,10 +10,10 @@ import pytest
 
 from raftproof.cli.judge import history as history_command
 from raftproof.common.tasks import Tasks
-from raftproof.judging.adapter.coverage.gaps import CodeCoverage
 from raftproof.judging.adapter.coverage.inputs import UnseenInput
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.verdict import ALWAYS_LEFT_OUT, AdapterJudgement, SampledPart
-from raftproof.judging.findings.judgement import SkippedPart
+from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history import judge as history_judge
 from raftproof.judging.report.adapters import adapter_report

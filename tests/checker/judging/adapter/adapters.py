@@ -11,11 +11,11 @@ from raftproof.checking.raft import MUTANTS
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.api import AdapterOrCommand, judge_adapter, judgement_of_replay
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.findings.reproductions import Reproduction, reproduction_of, shrunk_reproduction
-from raftproof.judging.adapter.findings.saved import SavedSchedule
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction, reproduction_of, shrunk_reproduction
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.adapter.suite.scheduler import REQUESTS
 from raftproof.judging.adapter.tapes.generator import TapePhase

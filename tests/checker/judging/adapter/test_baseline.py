@@ -12,8 +12,8 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.common.errors import UsageError
 from raftproof.judging.adapter import judge_adapter, replay_schedule, write_baseline
-from raftproof.judging.adapter.findings.baseline import AcceptedDeviation, read_baseline
-from raftproof.judging.adapter.findings.saved import SavedSchedule, write_schedule
+from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, read_baseline
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, write_schedule
 from raftproof.judging.findings.symptoms import DeviationKind
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import report_text

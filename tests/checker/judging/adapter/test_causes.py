@@ -12,11 +12,11 @@ import pytest
 
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
-from raftproof.judging.adapter.findings.reproductions import Reproduction
-from raftproof.judging.adapter.findings.saved import read_schedule
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import LeaseFreeServer, ReferenceServer
 from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
+from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
 from raftproof.judging.findings.merging import Finding, merge_findings
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.documents import report_document
@@ -25,7 +25,7 @@ from raftproof.judging.report.page import report_page, save_report
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster, Json, Server
 from tests.checker.judging.adapter.adapters import by_scripts, mutant, replayed, responding, schedule_of
-from tests.checker.judging.adapter.explore.support import adapter_of
+from tests.checker.judging.adapter.model_checking.support import adapter_of
 from tests.conftest import ROOT
 
 

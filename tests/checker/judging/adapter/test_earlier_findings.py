@@ -7,11 +7,11 @@ from msgspec.structs import replace
 
 from raftproof.cli.main import main
 from raftproof.judging.adapter import AdapterJudgement, replay_schedule, write_baseline
-from raftproof.judging.adapter.findings.earlier import read_earlier_findings
-from raftproof.judging.adapter.findings.saved import write_schedule
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.reproductions.save_folder import read_earlier_findings
+from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.page import save_report
 from raftproof.oracle.errors import NoResponseError

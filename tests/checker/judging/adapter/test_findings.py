@@ -9,12 +9,12 @@ import pytest
 
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster
-from raftproof.judging.adapter.findings.reproductions import Reproduction, shrunk_reproduction
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.findings.causes import DeviatingStep
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction, shrunk_reproduction
 from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import FaultClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.report.adapters import deviation_facts

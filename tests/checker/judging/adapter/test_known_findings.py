@@ -11,12 +11,12 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, replay_schedule, write_baseline
-from raftproof.judging.adapter.findings.baseline import read_baseline
-from raftproof.judging.adapter.findings.saved import SavedSchedule
+from raftproof.judging.adapter.baseline.file_format import read_baseline
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.suite import scheduler as rounds
 from raftproof.judging.findings.symptoms import without_values
 from raftproof.judging.report.adapters import adapter_report

@@ -13,13 +13,13 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import ScriptedCluster, replay_schedule
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.findings.reproductions import violation_symptom
-from raftproof.judging.adapter.findings.saved import write_schedule
 from raftproof.judging.adapter.liveness.stall_detection import MAX_LOOP_EVENTS, recover
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import queued_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.reproduction import violation_symptom
+from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.text import report_text

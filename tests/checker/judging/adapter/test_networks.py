@@ -11,8 +11,8 @@ import pytest
 from raftproof.common.errors import UsageError
 from raftproof.judging.adapter.api import judge_adapter
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.findings.saved import read_schedule, write_schedule
 from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule, write_schedule
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.network import NETWORKS
 from raftproof.model import Network

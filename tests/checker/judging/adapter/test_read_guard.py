@@ -10,10 +10,10 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.raft import MUTANTS
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter import ScriptedCluster
-from raftproof.judging.adapter.findings.reproductions import Reproduction, reproduction_of, violation_symptom
 from raftproof.judging.adapter.protocol import ClusterOptions, StoppedError
 from raftproof.judging.adapter.reference import LeaseFreeServer, ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import Schedule, replay
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction, reproduction_of, violation_symptom
 from raftproof.judging.adapter.suite.escalation import cut_off_reader
 from raftproof.judging.trace.guards import UNCONFIRMED_READ
 from raftproof.kit import Cluster

@@ -11,11 +11,11 @@ from raftproof.cli.check.explorer.pages import library_page, recording_page
 from raftproof.common.errors import UsageError
 from raftproof.common.saved_files import FileKind
 from raftproof.judging.adapter import ScriptedCluster, replay_schedule
-from raftproof.judging.adapter.findings.saved import read_schedule, saved_schedule, write_schedule
-from raftproof.judging.adapter.findings.story import story_of
 from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
+from raftproof.judging.adapter.reproductions.numbered_steps import story_of
+from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule, saved_schedule, write_schedule
 from raftproof.judging.judgement import Violation
 from raftproof.kit import Cluster
 from tests.checker.judging.adapter.adapters import replayed

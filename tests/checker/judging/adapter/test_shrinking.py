@@ -6,14 +6,14 @@ from typing import Any
 import pytest
 
 from raftproof.checking.raft import MUTANTS
-from raftproof.judging.adapter.findings.reproductions import (
+from raftproof.judging.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.reproduction import (
     deviation_symptoms,
     schedule_showing,
     violation_symptom,
 )
-from raftproof.judging.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.shrinking import suffixes
 from raftproof.judging.findings.symptoms import Symptom
 from tests.checker.judging.adapter.adapters import (

@@ -15,7 +15,7 @@ from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, replay_
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.findings.judgement import SkippedPart
+from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.documents import junit_report, report_document
 from raftproof.judging.report.page import report_page, save_report

@@ -9,8 +9,8 @@ from raftproof.checking.explorer.goals import find
 from raftproof.checking.raft import MUTANTS, Bounds
 from raftproof.cli.check.explorer.pages import library_page
 from raftproof.cli.main import main
-from raftproof.judging.adapter.findings.saved import read_schedule, write_schedule
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule, write_schedule
 from raftproof.judging.report.library_explorer import LibraryExplorer
 from tests.checker.judging.adapter.adapters import COMMAND, mutant, sampled
 from tests.conftest import ROOT

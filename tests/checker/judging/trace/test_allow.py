@@ -12,7 +12,7 @@ from raftproof.judging.trace.guards import GUARDS, HARMLESS, NEEDED, Guard
 from raftproof.oracle.actions import ACTIONS
 from raftproof.pytest_plugin import Judge
 from raftspec.proof import RAFT
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     ABC,
     CHANGE,
     COMMITMENT,

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from tests.checker.judging.trace import steady, stories
+from tests.checker.judging.trace import sample_traces, steady
 
 PNG = b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00\x00\x10\x00\x00\x00\x10\x08\x02"
 
 
 def own() -> list[str]:
-    return [json.dumps(record) for record in stories.file_of("commitment")]
+    return [json.dumps(record) for record in sample_traces.file_of("commitment")]
 
 
 def etcd() -> list[str]:

@@ -21,7 +21,7 @@ from raftspec import raft
 from raftspec.logic import FALSE
 from raftspec.proof import RAFT
 from tests.checker.judging.adapter.adapters import random_run
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     ABC,
     COMMITMENT,
     ELECTION,

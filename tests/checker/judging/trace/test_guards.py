@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.judging.trace.api import judge_trace
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     COMMITMENT,
     ELECTION,
     FOUR,

@@ -15,7 +15,17 @@ from raftproof.kit import Cluster
 from raftproof.oracle.actions import Append
 from raftproof.oracle.log import SpecLog
 from tests.checker.judging.adapter.adapters import Changed, sampled
-from tests.checker.judging.trace.stories import COMMITMENT, FIRST, STARTED, gets, header, log, state, step, success
+from tests.checker.judging.trace.sample_traces import (
+    COMMITMENT,
+    FIRST,
+    STARTED,
+    gets,
+    header,
+    log,
+    state,
+    step,
+    success,
+)
 from tests.checker.judging.trace.test_steps import judged
 
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raftproof.judging.trace.guards import GUARDS
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     FIRST,
     Record,
     append,

@@ -11,7 +11,7 @@ from raftproof.proving.safety.portfolio import MEDIUM_RLIMIT, load_certificate
 from raftspec import raft
 from raftspec.logic import Action, all_of, any_of, for_all, if_else, implies
 from raftspec.proof import RAFT
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     COMMITMENT,
     ELECTION,
     FIRST,

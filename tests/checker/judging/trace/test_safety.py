@@ -12,7 +12,7 @@ from raftproof.judging.trace.validator import SafetyValidator, TraceValidator
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.checker.judging.adapter.adapters import random_run
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     COMMITMENT,
     SNAPSHOT,
     Record,

@@ -11,7 +11,7 @@ from raftproof.cli.main import main
 from raftproof.judging.judgement import Judgement
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.guards import UNCHANGED
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     ABC,
     BEAT,
     CHANGE,

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.common.errors import RaftproofError
-from tests.checker.judging.trace.stories import (
+from tests.checker.judging.trace.sample_traces import (
     FIRST,
     STARTED,
     Record,

@@ -11,8 +11,8 @@ from raftproof.checking.raft import Bounds
 from raftproof.checking.report import counterexample_file
 from raftproof.common.errors import UsageError
 from raftproof.common.saved_files import FileKind
-from raftproof.judging.adapter.findings.saved import read_schedule
 from raftproof.judging.adapter.protocol import MODES, Adapter
+from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
 from raftproof.judging.report.library_explorer import LibraryExplorer, bounds_around
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.narrators.traces import narrate_trace

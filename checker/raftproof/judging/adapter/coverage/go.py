@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
-from raftproof.judging.adapter.coverage.gaps import CodeBlock, MeasuredFunction, NoCoverageError
 from raftproof.judging.adapter.coverage.recording import GO_COUNTERS, GO_METADATA, CoverageRecording
+from raftproof.judging.adapter.coverage.uncovered_code import CodeBlock, MeasuredFunction, NoCoverageError
 
 BLOCK = re.compile(r"^(.+):(\d+)\.(\d+),(\d+)\.(\d+) (\d+) (\d+)$", re.MULTILINE)
 """A line of a profile: the file, the first and last line and column, the number of statements, and the count."""

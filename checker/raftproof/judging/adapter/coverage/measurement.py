@@ -1,9 +1,9 @@
 """Turn the data that the adapter processes have recorded into the coverage of the library."""
 
-from raftproof.judging.adapter.coverage.gaps import CodeCoverage, NoCoverageError, summarize_coverage
 from raftproof.judging.adapter.coverage.go import read_go_functions
 from raftproof.judging.adapter.coverage.python import read_python_functions
 from raftproof.judging.adapter.coverage.recording import GO_COUNTERS, GO_METADATA, PYTHON_DATA, CoverageRecording
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage, NoCoverageError, summarize_coverage
 
 GO_ADVICE = "For Go, build the adapter with `go build -cover -coverpkg=.,LIBRARY/...`"
 

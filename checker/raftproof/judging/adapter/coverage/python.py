@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from raftproof.judging.adapter.coverage.gaps import CodeBlock, MeasuredFunction, NoCoverageError
 from raftproof.judging.adapter.coverage.recording import PYTHON_DATA, CoverageRecording
+from raftproof.judging.adapter.coverage.uncovered_code import CodeBlock, MeasuredFunction, NoCoverageError
 
 
 def read_python_functions(recording: CoverageRecording) -> list[MeasuredFunction]:

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Literal, NamedTuple
 
-from raftproof.judging.adapter.duties.leadership import TermInOffice
-from raftproof.judging.adapter.duties.memory import ServerMemory
+from raftproof.judging.adapter.duties.inferred_state import ServerMemory
+from raftproof.judging.adapter.duties.leader_state import TermInOffice
 from raftproof.judging.adapter.duties.turns import Input, ObservedTurn
 
 

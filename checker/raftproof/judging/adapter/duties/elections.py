@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
-from raftproof.judging.adapter.duties.history import FROM_LEADER, TO_LEADER, VOTE_REQUESTS, VOTES
-from raftproof.judging.adapter.duties.memory import is_grant
+from raftproof.judging.adapter.duties.inferred_state import is_grant
+from raftproof.judging.adapter.duties.run_history import FROM_LEADER, TO_LEADER, VOTE_REQUESTS, VOTES
 from raftproof.oracle import steps as msg
 
 AWAITED_VOTE = {"pre-candidate": msg.PreVoteResponse, "candidate": msg.RequestVoteResponse}

@@ -9,10 +9,10 @@ from typing import NamedTuple
 from raftproof.judging.adapter.clocks import duration_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.duties.definition import Due, Duty, Turn
-from raftproof.judging.adapter.duties.history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
-from raftproof.judging.adapter.duties.memory import ServerMemory
+from raftproof.judging.adapter.duties.inferred_state import ServerMemory
+from raftproof.judging.adapter.duties.reported_state import ReportedServer
+from raftproof.judging.adapter.duties.run_history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
 from raftproof.judging.adapter.duties.turns import Input
-from raftproof.judging.adapter.duties.views import ReportedServer
 from raftproof.judging.adapter.protocol import ClusterEvent
 from raftproof.oracle import steps as msg
 

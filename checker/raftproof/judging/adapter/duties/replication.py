@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
-from raftproof.judging.adapter.duties.history import FROM_LEADER
+from raftproof.judging.adapter.duties.run_history import FROM_LEADER
 from raftproof.oracle import steps as msg
 
 STUCK_ROUNDS = 4

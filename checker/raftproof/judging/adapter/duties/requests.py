@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
-from raftproof.judging.adapter.duties.leadership import READ_ROUNDS
+from raftproof.judging.adapter.duties.leader_state import READ_ROUNDS
 from raftproof.oracle import steps as msg
 
 # Writes

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
-from raftproof.judging.adapter.duties.history import RunTime
+from raftproof.judging.adapter.duties.run_history import RunTime
 
 QUORUM_CHECK_TIMEOUTS = 2
 """A quorum check may need two election timeouts, because the first only resets the list of active followers."""

@@ -10,14 +10,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from raftproof.judging.adapter.clocks import duration_of
-from raftproof.judging.adapter.duties.history import (
+from raftproof.judging.adapter.duties.reported_state import ReportedServer
+from raftproof.judging.adapter.duties.run_history import (
     FROM_LEADER,
     RunHistory,
     RunTime,
     SentMessage,
     TrackedRequest,
 )
-from raftproof.judging.adapter.duties.views import ReportedServer
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind
 from raftproof.oracle import steps as msg
 

@@ -13,7 +13,7 @@ from itertools import count
 from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.duties.history import FROM_LEADER
+from raftproof.judging.adapter.duties.run_history import FROM_LEADER
 from raftproof.judging.adapter.liveness.quorums import (
     is_established,
     last_position,

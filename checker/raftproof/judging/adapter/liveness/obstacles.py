@@ -7,7 +7,7 @@ so one bug has the same obstacle in short and long runs, with and without ticks.
 from collections.abc import Iterator, Sequence
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
-from raftproof.judging.adapter.duties.history import FROM_LEADER, VOTE_REQUESTS
+from raftproof.judging.adapter.duties.run_history import FROM_LEADER, VOTE_REQUESTS
 from raftproof.judging.adapter.liveness.goals import UnmetGoal
 from raftproof.judging.adapter.liveness.quorums import last_position, members_of
 from raftproof.oracle import steps as msg

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
-from raftproof.judging.adapter.duties.leadership import READ_ROUNDS
+from raftproof.judging.adapter.duties.leader_state import READ_ROUNDS
 from raftproof.judging.adapter.duties.monitor import Neglect
 from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
 from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule

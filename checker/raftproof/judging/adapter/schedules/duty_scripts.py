@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.duties.leadership import TRANSFER_TIMEOUTS
+from raftproof.judging.adapter.duties.leader_state import TRANSFER_TIMEOUTS
 from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
 from raftproof.judging.adapter.protocol import ClusterOptions, EventKind
 from raftproof.judging.adapter.schedules.macro_steps import (

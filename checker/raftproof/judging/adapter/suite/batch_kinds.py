@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.capabilities import Capabilities
-from raftproof.judging.adapter.findings.patterns import FaultPattern
-from raftproof.judging.adapter.findings.reproductions import Reproduction
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes
 from raftproof.judging.adapter.schedules import stale_responses as responses
 from raftproof.judging.adapter.schedules.duty_scripts import Probe, probes_for

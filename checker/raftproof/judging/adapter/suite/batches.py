@@ -10,7 +10,6 @@ from contextlib import suppress
 from itertools import cycle, takewhile
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.findings.reproductions import shrunk_reproduction
 from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
 from raftproof.judging.adapter.protocol import (
     Adapter,
@@ -20,6 +19,7 @@ from raftproof.judging.adapter.protocol import (
     UnsupportedSetupError,
 )
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
+from raftproof.judging.adapter.reproductions.reproduction import shrunk_reproduction
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.adapter.schedules.snapshots_and_quorums import Scenario
 from raftproof.judging.adapter.suite.batch_kinds import (

@@ -4,11 +4,11 @@ from collections import Counter
 from dataclasses import dataclass, field, fields
 from typing import Literal, NamedTuple
 
+from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.coverage.inputs import InputCounts
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
-from raftproof.judging.adapter.findings.patterns import FaultPattern
-from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.suite.batch_kinds import SuitePart, SuspectedStall
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.suspicions import Suspect

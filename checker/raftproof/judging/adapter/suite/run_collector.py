@@ -6,22 +6,22 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
 from raftproof.common.randomness import Rng
+from raftproof.judging.adapter.baseline.comparison import new_faults_in
+from raftproof.judging.adapter.baseline.file_format import is_accepted
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.coverage.inputs import count_inputs
-from raftproof.judging.adapter.findings.baseline import is_accepted
-from raftproof.judging.adapter.findings.ingredients import ingredients_of
-from raftproof.judging.adapter.findings.known import new_faults_in
-from raftproof.judging.adapter.findings.patterns import FaultPattern, Signature
-from raftproof.judging.adapter.findings.reproductions import (
+from raftproof.judging.adapter.liveness import live_sets
+from raftproof.judging.adapter.liveness.neglected_duties import DUTIES_OF_A_RECOVERY
+from raftproof.judging.adapter.protocol import Adapter
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, Signature
+from raftproof.judging.adapter.reproductions.ingredients import ingredients_of
+from raftproof.judging.adapter.reproductions.reproduction import (
     ObservedFault,
     deviation_symptoms,
     faults_in,
     violation_symptom,
 )
-from raftproof.judging.adapter.liveness import live_sets
-from raftproof.judging.adapter.liveness.neglected_duties import DUTIES_OF_A_RECOVERY
-from raftproof.judging.adapter.protocol import Adapter
-from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.suite.activity import statistics_of
 from raftproof.judging.adapter.suite.batch_kinds import SuspectedStall
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch

@@ -3,10 +3,10 @@
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.judging.adapter.findings.reproductions import Reproduction, faults_in
-from raftproof.judging.adapter.findings.saved import SavedSchedule
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, impossible_events, problem_of_replay, replay
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction, faults_in
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 
 EARLIER_RUN = "an earlier run"

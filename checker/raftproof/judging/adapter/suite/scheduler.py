@@ -17,15 +17,20 @@ from typing import Literal, get_args
 
 from raftproof.common.randomness import Rng, seed_of_walk
 from raftproof.common.tasks import BEFORE_WORKER_EXITS, Tasks
+from raftproof.judging.adapter.baseline.comparison import (
+    CheckedEntry,
+    check_entries,
+    ends_in_known_violation,
+    patterns_of,
+)
+from raftproof.judging.adapter.baseline.file_format import Baseline
 from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.findings.baseline import Baseline
-from raftproof.judging.adapter.findings.known import CheckedEntry, check_entries, ends_in_known_violation, patterns_of
-from raftproof.judging.adapter.findings.reproductions import Reproduction
-from raftproof.judging.adapter.findings.saved import SavedSchedule
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
 from raftproof.judging.adapter.suite.batch_kinds import (
     ConfirmingPart,

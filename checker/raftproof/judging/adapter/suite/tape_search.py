@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.findings.reproductions import ObservedFault, faults_in
 from raftproof.judging.adapter.liveness import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
+from raftproof.judging.adapter.reproductions.reproduction import ObservedFault, faults_in
 from raftproof.judging.adapter.suite.batch_kinds import TapePart
 from raftproof.judging.adapter.suite.escalation import SEARCH_SHARE
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST

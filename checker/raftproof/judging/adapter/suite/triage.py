@@ -4,8 +4,8 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable
 from typing import get_args
 
-from raftproof.judging.adapter.findings.patterns import FaultPattern, Signature
-from raftproof.judging.adapter.findings.reproductions import Reproduction
+from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, Signature
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.suite.batch_kinds import ConfirmingPart, SuspectedStall
 from raftproof.judging.adapter.suite.results import BatchResult
 from raftproof.judging.findings.symptoms import VIOLATIONS, FaultClass

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.common.delta_debugging import shrink
-from raftproof.judging.adapter.findings.ingredients import ingredients_of_size
 from raftproof.judging.adapter.protocol import MODES
+from raftproof.judging.adapter.reproductions.ingredients import ingredients_of_size
 from raftproof.judging.adapter.tapes.kit_player import HANG, KitPlayer, PlayedTape
 from raftproof.judging.adapter.tapes.operations import OperationKind, Tape, TapeOperation
 from raftproof.judging.findings.budget import LimitReachedError

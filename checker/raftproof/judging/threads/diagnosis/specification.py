@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from raftproof.judging.findings.causes import LAYER_OF_PROPERTY, ProofLayer, layer_of
+from raftproof.judging.findings.proof_layers import LAYER_OF_PROPERTY, ProofLayer, layer_of
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name

@@ -16,9 +16,9 @@ from raftproof.common.errors import UsageError
 from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.common.wording import counted
 from raftproof.judging.findings.budget import SuiteProgress
-from raftproof.judging.findings.causes import DeviatingStep
-from raftproof.judging.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.proof_layers import DeviatingStep
+from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import Symptom, without_values
 from raftproof.judging.judgement import Violation
 from raftproof.judging.threads.api import Progress, built, require_valid_suite

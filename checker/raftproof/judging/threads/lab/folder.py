@@ -9,7 +9,7 @@ from pathlib import Path
 
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.files import read_file
-from raftproof.judging.findings.judgement import SkippedPart
+from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.threads.goruntime.overlay import Overlay
 from raftproof.judging.threads.program import Program, folders_in, require_folder, simulation_overlay
 

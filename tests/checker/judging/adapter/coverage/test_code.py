@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from raftproof.common.errors import UsageError
-from raftproof.judging.adapter.coverage.gaps import CodeCoverage
 from raftproof.judging.adapter.coverage.measurement import measure_coverage
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
+from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.documents import report_document

@@ -8,8 +8,8 @@ import pytest
 
 from raftimpl.core import types as core
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, replay_schedule
+from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.capabilities import capabilities_of
-from raftproof.judging.adapter.findings.baseline import AcceptedDeviation
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.suite.capability_checks import FEATURES, failed_trials

@@ -11,12 +11,12 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import AdapterJudgement
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.findings.reproductions import violation_symptom
 from raftproof.judging.adapter.liveness import recover
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.reference_timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.reproduction import violation_symptom
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster

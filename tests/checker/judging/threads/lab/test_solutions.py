@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.judging.adapter.findings.saved import write_schedule
+from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.threads.generator import INGREDIENTS, schedule_for
 from raftproof.judging.threads.lab import build_lab, judge_lab
 from raftproof.judging.threads.lab.api import replay_lab

@@ -1,0 +1,129 @@
+"""Compare a library with its baseline: which entries still fail, which faults are new, and what to add for them."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from typing import Literal, NamedTuple
+
+from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, Baseline, KnownFinding, is_accepted
+from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER
+from raftproof.judging.adapter.protocol import Adapter, UnsupportedSetupError
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, problem_of_replay, replay
+from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
+from raftproof.judging.adapter.reproductions.reproduction import (
+    ObservedFault,
+    Reproduction,
+    faults_in,
+    shrunk_reproduction,
+)
+
+ENTRY_SHRINK_REQUESTS = 10_000
+
+
+class CheckedEntry(NamedTuple):
+    """A known finding, after its schedule has been replayed.
+
+    Attributes:
+        number: Its position in the baseline, from 1.
+        status: "known" if the schedule still shows the finding, and "fixed" if the symptom is gone. An entry is
+            "outdated" if its schedule cannot be replayed or fails in another way, and `remark` then says how.
+        pattern: What the entry matches. Only a "known" entry matches anything.
+        matches: The number of other runs that it has matched.
+    """
+
+    number: int
+    entry: KnownFinding
+    status: Literal["known", "fixed", "outdated"]
+    pattern: FaultPattern | None = None
+    remark: str = ""
+    matches: int = 0
+
+
+def check_entries(
+    adapter: Adapter, entries: Iterable[KnownFinding]
+) -> Iterator[tuple[CheckedEntry, FinishedRun | None]]:
+    """Replay each entry, and yield its status with the run. Raises the same errors as `AdapterCluster()`."""
+    for number, entry in enumerate(entries, 1):
+        schedule = entry.parsed_schedule()
+        try:
+            run = replay(adapter, schedule)
+        except UnsupportedSetupError as error:
+            yield CheckedEntry(number, entry, "outdated", remark=error.reason), None
+        else:
+            yield checked_entry(number, entry, schedule, run), run
+
+
+def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: FinishedRun) -> CheckedEntry:
+    alike = [fault for fault in faults_in(run) if str(fault.symptom) == entry.symptom]
+    for fault in alike:
+        pattern = FaultPattern(fault.symptom.broad, frozenset(entry.cause), frozenset(entry.needs))
+        if fault.pattern.find_match([pattern]) and fault.symptom.kind != "adapter":
+            return CheckedEntry(number, entry, "known", pattern)
+    if alike:
+        remark = "its schedule fails with another cause, or without an ingredient that the entry needs"
+    elif run.cluster.violation:
+        remark = f"its schedule now violates {run.cluster.violation.rule}"
+    else:
+        remark = problem_of_replay(schedule, run)
+    return CheckedEntry(number, entry, "outdated" if remark else "fixed", remark=remark)
+
+
+def patterns_of(entries: Iterable[CheckedEntry]) -> list[FaultPattern]:
+    return [checked.pattern for checked in entries if checked.pattern]
+
+
+def new_faults_in(
+    run: FinishedRun, accepted: Sequence[AcceptedDeviation], known: Sequence[FaultPattern]
+) -> Iterator[ObservedFault]:
+    """Yield the faults of a run that are neither accepted nor known.
+
+    A run may have the ingredients of a known finding by coincidence. If its fault also occurs without one of them, then
+    that plainer run is yielded, as is one with another new violation.
+    """
+    waiting = list(faults_in(run))
+    tried: set[Schedule] = set()
+    while waiting:
+        fault = waiting.pop(0)
+        if fault.symptom.deviation and is_accepted(fault.symptom.deviation, accepted):
+            continue
+        if not (match := fault.pattern.find_match(known)):
+            yield fault
+            continue
+        tests_leader = fault.symptom.detail in GOALS_OF_A_LEADER
+        for schedule in fault.schedules_without(match.needs):
+            if schedule not in tried:
+                tried.add(schedule)
+                with suppress(*END_OF_RUN):
+                    plainer = faults_in(replay(run.cluster.adapter, schedule, tests_leader=tests_leader))
+                    waiting += (
+                        other
+                        for other in plainer
+                        if other.symptom.broad == match.symptom or not other.symptom.deviation
+                    )
+
+
+def ends_in_known_violation(adapter: Adapter, known: Sequence[FaultPattern], schedule: Schedule) -> bool:
+    run = replay(adapter, schedule)
+    is_new = any(not fault.symptom.deviation for fault in new_faults_in(run, (), known))
+    return run.cluster.violation is not None and not is_new
+
+
+def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
+    """Return the shrunk reproductions that a baseline lacks to accept some findings, and those reproductions too."""
+    known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
+    added: list[Reproduction] = []
+    listable = (found for found in findings if found.symptom.kind != "adapter")
+    waiting = sorted(listable, key=lambda found: (len(found.pattern.needs), found.length))
+    while waiting:
+        found = waiting.pop(0)
+        for fault in new_faults_in(replay(adapter, found.saved.schedule), baseline.accept, known):
+            if fault.symptom.kind == "adapter":
+                continue
+            entry = fault.reproduction(found.found_by)
+            if not (found.is_minimal and entry.pattern == found.pattern):
+                entry = shrunk_reproduction(adapter, entry, ENTRY_SHRINK_REQUESTS, lambda: False, keeps_pattern=True)
+            if not entry.is_repeated:
+                continue
+            known.append(entry.pattern)
+            waiting.append(entry)  # every run replays it, so it must not show anything new either
+            added = [*(other for other in added if not other.pattern.find_match([entry.pattern])), entry]
+    return added

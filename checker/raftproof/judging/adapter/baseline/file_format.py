@@ -1,0 +1,132 @@
+"""The file format of a baseline: what a library's maintainers have reviewed, and do not want to fail their CI job.
+
+A table `[[known]]` is one known finding, like an expected failure in pytest. A table `[[accept]]` accepts a deviation
+that is part of the library's design, under any circumstances.
+"""
+
+import json
+from collections.abc import Collection, Iterable
+from pathlib import Path
+
+import msgspec
+
+from raftproof.common.errors import FormatError, UsageError
+from raftproof.common.files import read_file, write_file
+from raftproof.common.wording import find_name, printable
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.reproductions.fault_patterns import TIME_INPUTS
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction
+from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, fault_of_schedule
+from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
+from raftproof.judging.trace.guards import GUARDS, allowed_guards
+from raftproof.oracle.steps import Role
+
+HEADING = """\
+# The known findings, for which `raftproof judge adapter --baseline FILE` does not fail. `--write-baseline FILE` adds
+# entries. Review each one, and give its reason. See `raftproof docs guides/baseline`.
+"""
+
+
+def severity_of(name: str) -> str:
+    """Return what it means to accept deviations from a guard or a duty."""
+    return "neglected duty" if name in DUTIES else "unsafe" if GUARDS[name].is_needed else "harmless"
+
+
+class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Accepts the deviations that have these fields of `DeviationKind`. A missing field matches all values."""
+
+    guard: str
+    role: Role | None = None
+    input: str | None = None
+    message_term: MessageTerm | None = None
+    reason: str = ""
+
+    def accepts(self, kind: DeviationKind) -> bool:
+        # A tick that shows no timer may stand for any, so one entry serves the runs with and without ticks.
+        is_same_timer = "tick" in (self.input, kind.input) and {self.input, kind.input} <= TIME_INPUTS
+        own = (self.guard, self.role, None if is_same_timer else self.input, self.message_term)
+        return all(value in (None, other) for value, other in zip(own, kind, strict=True))
+
+
+class KnownFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The fields of a `FaultPattern`, a reason, and a `StoredSchedule` in JSON that shows the finding."""
+
+    symptom: str
+    cause: tuple[str, ...]
+    needs: tuple[str, ...]
+    schedule: str
+    reason: str = ""
+
+    def parsed_schedule(self) -> Schedule:
+        return msgspec.json.decode(self.schedule, type=StoredSchedule).schedule
+
+
+class Baseline(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The content of a baseline, in TOML."""
+
+    known: tuple[KnownFinding, ...] = ()
+    accept: tuple[AcceptedDeviation, ...] = ()
+
+
+def is_accepted(kind: DeviationKind, baseline: Iterable[AcceptedDeviation]) -> bool:
+    return any(entry.accepts(kind) for entry in baseline)
+
+
+def entries_for(allow: Collection[str]) -> list[AcceptedDeviation]:
+    """Return entries that accept whole guards and duties. Raises UsageError for an unknown name."""
+    names = {find_name(name, DUTIES) or name for name in ([allow] if isinstance(allow, str) else allow)}
+    guards = allowed_guards(sorted(names - DUTIES.keys()), other_names=DUTIES)
+    return [AcceptedDeviation(name) for name in sorted(guards | (names & DUTIES.keys()))]
+
+
+def read_baseline(path: Path) -> Baseline:
+    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    try:
+        baseline = msgspec.toml.decode(read_file(path), type=Baseline)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise FormatError(str(path), 0, f"invalid baseline: {error}") from error
+    for number, known in enumerate(baseline.known, 1):
+        try:
+            fault = fault_of_schedule(known.parsed_schedule())
+        except msgspec.DecodeError as error:
+            fault = str(error)
+        if fault:
+            raise FormatError(str(path), 0, f"known finding {number} has an invalid schedule: {fault}")
+    for number, entry in enumerate(baseline.accept, 1):
+        if entry.guard not in GUARDS and entry.guard not in DUTIES:
+            try:
+                entries_for([entry.guard])
+            except UsageError as error:
+                raise FormatError(str(path), 0, f"entry {number}: {error}") from error
+            raise FormatError(str(path), 0, f"entry {number}: expected the name of one guard, not {entry.guard!r}")
+    return baseline
+
+
+def append_to_baseline(path: Path, findings: Iterable[Reproduction]) -> None:
+    """Add entries to a file, which need not exist. Its text stays as it is, with the maintainers' comments."""
+    text = read_file(path).decode() if path.is_file() else HEADING
+    text = "\n".join([text.rstrip("\n") + "\n", *map(entry_text, findings)])
+    try:
+        msgspec.toml.decode(text)
+    except msgspec.DecodeError as error:
+        raise FormatError(str(path), 0, "cannot add entries: expected tables [[known]], not `known = [...]`") from error
+    write_file(path, text)
+
+
+def entry_text(found: Reproduction) -> str:
+    symptom, cause, needs = found.pattern
+    fields = {"reason": "", "symptom": str(symptom), "cause": sorted(cause), "needs": sorted(needs)}
+    lines = [f"[[known]]  # {printable(found.title)}"]
+    lines += [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]
+    return "\n".join([*lines, "schedule = '''", schedule_text(found.saved), "'''", ""])
+
+
+def schedule_text(saved: StoredSchedule) -> str:
+    """Return JSON with a line for each event. It has no single quote, which might end its string in TOML."""
+    fields = {
+        name: value for name, value in msgspec.to_builtins(saved).items() if name in StoredSchedule.__struct_fields__
+    }
+    events = ",\n".join(f"  {json.dumps(event)}" for event in fields.pop("events"))
+    text = f'{json.dumps(fields).removesuffix("}")}, "events": [\n{events}\n]}}'
+    return text.replace("'", r"\u0027")

@@ -1,0 +1,103 @@
+"""Cluster-wide facts about a run: the current view of each server, the sent messages, and the answers to clients."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from raftproof.judging.adapter.duties.reported_state import ReportedServer
+from raftproof.judging.adapter.protocol import ClusterEvent, ClusterOptions, DeclaredClock
+from raftproof.oracle import steps as msg
+
+FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
+TO_LEADER = (msg.AppendEntriesResponse, msg.HeartbeatResponse, msg.Fetch)
+VOTE_REQUESTS = (msg.RequestVote, msg.PreVote)
+VOTES = (msg.RequestVoteResponse, msg.PreVoteResponse)
+
+CampaignReason = Literal["timeout", "transfer"]
+
+
+class RunTime(NamedTuple):
+    """A point in time: the position of an event in the run, and the time on that event's server's clock."""
+
+    position: int
+    tick: int
+
+
+class TrackedRequest(NamedTuple):
+    """A client's write, read or transfer, with its position in the run and the receiving server's term at that time."""
+
+    event: ClusterEvent
+    position: int
+    term: int
+
+
+@dataclass(eq=False)
+class SentMessage:
+    """A message, and what is known about it.
+
+    Attributes:
+        at: When the message was sent.
+        is_explained: Whether the message was sent in a clear turn (see `turns`). `cause`, `request` and `reason` are
+            known only if it was.
+        cause: The received message that caused this message, or None if that delivery was a duplicate.
+        request: The client request that the message forwards.
+        reason: For a vote request, why its sender campaigns.
+        is_handled: Whether the message has been received in a clear turn.
+    """
+
+    message: msg.Message
+    at: RunTime
+    is_explained: bool = False
+    cause: "SentMessage | None" = None
+    request: TrackedRequest | None = None
+    reason: CampaignReason | None = None
+    is_handled: bool = False
+
+
+class RunHistory:
+    """The facts of a run that do not belong to one server.
+
+    Attributes:
+        can: The capabilities that the adapter has declared for the run.
+        clock: The library's timers if they run, and otherwise those that the protocol assumes.
+        has_ticks: Whether the library's own timers run.
+        views: Each server after its last event.
+        down: The servers that are crashed, or may have stopped after a failed write.
+        started: For each server, the position of its last crash, restart or failed write.
+        campaigned: For each server, the position of the last turn in which it may have begun a campaign.
+        settled: The names of the reads that were answered or refused.
+        has_transfers: Whether any server was asked for a transfer.
+    """
+
+    def __init__(self, options: ClusterOptions, can: Collection[str], clock: DeclaredClock, has_ticks: bool) -> None:
+        self.can = can
+        self.options = options
+        self.clock = clock
+        self.has_ticks = has_ticks
+        self.views: dict[str, ReportedServer] = {}
+        self.down: set[str] = set()
+        self.started: dict[str, int] = defaultdict(lambda: -1)
+        self.campaigned: dict[str, int] = defaultdict(lambda: -1)
+        self.settled: set[str] = set()
+        self.has_transfers = False
+        self._by_id: dict[object, SentMessage] = {}
+        self._by_link: dict[tuple[str, str], list[SentMessage]] = defaultdict(list)
+
+    def add_outputs(self, steps: Sequence[msg.TraceStep], at: RunTime) -> None:
+        for step in steps:
+            if step.refused or step.answers:
+                self.settled.update(step.refused, (answer.read for answer in step.answers))
+            for message in step.sends:
+                sent = self._by_id[message.id] = SentMessage(message, at)
+                self._by_link[message.sender, message.to].append(sent)
+
+    def record_of(self, message: msg.Message) -> SentMessage:
+        return self._by_id[message.id]
+
+    def sent_since(self, position: int, sender: str, receiver: str) -> Iterator[SentMessage]:
+        """Yield the messages from `sender` to `receiver` that were sent at or after `position`, newest first."""
+        for sent in reversed(self._by_link[sender, receiver]):
+            if sent.at.position < position:
+                return
+            yield sent

@@ -1,0 +1,296 @@
+"""The states of a library's servers, and the steps between them. The adapter is asked for each step once.
+
+The classes here compare by identity, and each value has exactly one object, because a search looks them up millions of
+times.
+"""
+
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any, NamedTuple
+
+import msgspec
+
+from raftproof.judging.adapter.descriptions import describe_input
+from raftproof.judging.adapter.model_checking.reported_state import ReportedView, Viewer
+from raftproof.judging.adapter.protocol import (
+    Adapter,
+    AdapterError,
+    AdapterResponse,
+    ClusterEvent,
+    StoppedError,
+    shown,
+)
+from raftproof.oracle.steps import Message, TraceStep
+
+Request = Mapping[str, Any]
+
+
+class RunResult(msgspec.Struct, forbid_unknown_fields=True):
+    """The result of one input of the request "run"."""
+
+    steps: list[Any] | None = None
+    hash: str | None = None
+    dump: Any = None
+    error: str | None = None
+    traceback: Any = None
+    unsupported: str | None = None
+
+
+class RunResponse(msgspec.Struct, forbid_unknown_fields=True):
+    """The response to the request "run". It has an `error` instead of results if the adapter cannot hash a state."""
+
+    results: list[RunResult] = []
+    error: str | None = None
+    traceback: Any = None
+
+
+@dataclass(eq=False, slots=True)
+class LibraryInput:
+    """An input, followed by a restart if the server crashes. `message` is the one that it delivers."""
+
+    event: ClusterEvent
+    message: Message | None
+    requests: tuple[Request, ...]
+
+    def __str__(self) -> str:
+        return describe_input(self.event, self.message) + (", and restarts" if len(self.requests) > 1 else "")
+
+
+@dataclass(eq=False, slots=True)
+class ReportedSteps:
+    """The steps with which the adapter has responded to a move."""
+
+    steps: tuple[TraceStep, ...]
+    sends: tuple[Message, ...]
+
+
+class LibraryResponse(NamedTuple):
+    """The adapter's response to a move: a hash and a report, or the library's `error`."""
+
+    hash: str
+    report: ReportedSteps | None
+    error: str = ""
+
+
+@dataclass(eq=False, slots=True, repr=False)
+class LibraryState:
+    """All states of a server with one hash. `history` is the first input sequence that led to it."""
+
+    server: str
+    hash: str
+    view: ReportedView
+    history: tuple[LibraryInput, ...]
+    outcomes: dict[LibraryInput, "Outcome | None"] = field(default_factory=dict)
+    """The result of each move that was asked; None if the adapter does not support it."""
+
+
+class Outcome(NamedTuple):
+    """The result of a move. If the library fails, there is only an `error`."""
+
+    state: LibraryState | None
+    report: ReportedSteps | None
+    error: str = ""
+
+    @property
+    def reply(self) -> LibraryResponse:
+        return LibraryResponse(self.state.hash if self.state else "", self.report, self.error)
+
+
+class UnsoundHashError(Exception):
+    """The hashes cannot be trusted. `summary` is a short reason, `lines` explain it."""
+
+    def __init__(self, summary: str, lines: Sequence[str]) -> None:
+        super().__init__(summary)
+        self.summary = summary
+        self.lines = tuple(lines)
+
+
+class StepLimitError(Exception):
+    """The search has asked the library for as many steps as it may."""
+
+
+class TimeLimitError(StepLimitError):
+    """The time for the exploration is over."""
+
+
+class Library:
+    """The states that an adapter has shown since its response `begun` to "begin".
+
+    Methods raise AdapterError, MalformedStepError, UnsoundHashError and NoResponseError.
+
+    Attributes:
+        calls: The number of moves that the search has asked for.
+        max_calls: Beyond it, `outcome` raises StepLimitError.
+        deadline: After this `time.time()`, every request to the adapter raises TimeLimitError instead.
+        unsupported: The kinds of requests that the adapter does not support, with its reasons.
+        on_new_state: Is called with each new state.
+    """
+
+    def __init__(self, adapter: Adapter, begun: AdapterResponse, names: Sequence[str]) -> None:
+        assert begun.header is not None
+        self._adapter = adapter
+        self.header = begun.header
+        self.can = frozenset(begun.can)
+        self.names = names
+        self.reports_applied = "applied" in self.can
+        voters = len(self.header.servers)
+        first_term = max((step.state.term for step in begun.steps or () if step.event == "start"), default=0)
+        if voters == 1:  # a sole voter may lead the term in which it starts
+            first_term = max(0, first_term - 1)
+        self.viewer = Viewer(names, voters, self.reports_applied, first_term)
+        self.states: dict[tuple[str, str], LibraryState] = {}
+        self.calls = 0
+        self.max_calls: int | None = None
+        self.deadline: float | None = None
+        self.unsupported: dict[str, str] = {}
+        self.on_new_state: Callable[[LibraryState], None] = lambda _: None
+        self._reports: dict[bytes, ReportedSteps] = {}
+        self._messages: dict[str | int | None, Message] = {}
+        self._views: dict[ReportedView, ReportedView] = {}
+        self.move = cache(self._new_move)
+        self.empty_disk = cache(self._new_empty_disk)
+        self._views_after: dict[tuple[int, ReportedSteps], tuple[ReportedView, ...]] = {}
+
+    def _new_move(self, event: ClusterEvent, message_id: str | int | None = None) -> LibraryInput:
+        request = event.request(message_id)
+        request.pop("server", None)
+        crashes = event.do == "crash" or event.crash_after is not None
+        return LibraryInput(
+            event, self._messages.get(message_id), (request, {"do": "restart"}) if crashes else (request,)
+        )
+
+    def _new_empty_disk(self, pid: int) -> LibraryState:
+        """Return the state before the first start."""
+        return LibraryState(self.names[pid], "", self.viewer.empty(pid), ())
+
+    def outcome(self, state: LibraryState, move: LibraryInput) -> Outcome | None:
+        """Return the result of a move; None if the adapter does not support it."""
+        if move not in state.outcomes:
+            if self.max_calls is not None and self.calls >= self.max_calls:
+                raise StepLimitError
+            self.calls += 1
+            reply = next(self.replies(state.server, state.history, [move]), None)
+            state.outcomes[move] = reply and self._outcome_of(state, move, reply)
+        return state.outcomes[move]
+
+    def _outcome_of(self, before: LibraryState, move: LibraryInput, reply: LibraryResponse) -> Outcome:
+        if reply.report is None:
+            return Outcome(None, None, reply.error)
+        view = self.views_after(before.view, reply.report)[-1]
+        state = self.states.get((before.server, reply.hash))
+        if state is None:
+            state = LibraryState(before.server, reply.hash, view, (*before.history, move))
+            self.states[state.server, state.hash] = state
+            self.on_new_state(state)
+        elif view != state.view:
+            finding = "But the two histories end with different terms, votes, roles, logs or commit indexes."
+            raise too_coarse(state.server, state.history, (*before.history, move), [finding])
+        return Outcome(state, reply.report)
+
+    def views_after(self, view: ReportedView, report: ReportedSteps) -> tuple[ReportedView, ...]:
+        """Return a view, followed by the view after each step of a report."""
+        key = (id(view), report)
+        if key not in self._views_after:
+            views = [view]
+            for step in report.steps:
+                after = self.viewer.after(views[-1], step)
+                views.append(self._views.setdefault(after, after))
+            self._views_after[key] = tuple(views)
+        return self._views_after[key]
+
+    # Requests
+
+    def replies(
+        self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput]
+    ) -> Iterator[LibraryResponse]:
+        """Run a new server through a history and more moves. Yield the replies to these, up to a failure."""
+        results = iter(self._run(server, history, moves))
+        for move in moves:
+            steps: list[Any] = []
+            for request in move.requests:
+                result = next(results)
+                if result.unsupported is not None:
+                    self.unsupported[request["do"]] = result.unsupported
+                    return
+                if result.error is not None:
+                    yield LibraryResponse("", None, result.error)
+                    return
+                steps += result.steps or ()
+            yield LibraryResponse(result.hash or "", self._report(steps))
+
+    def dump(self, server: str, history: Sequence[LibraryInput]) -> Any:
+        """Return the whole state after a history, as JSON values; None if the adapter shows none."""
+        return self._run(server, history[:-1], history[-1:], dump=True)[-1].dump
+
+    def _run(
+        self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput], **more: Any
+    ) -> list[RunResult]:
+        if self.deadline is not None and time.time() > self.deadline:
+            raise TimeLimitError
+        inputs = [request for move in moves for request in move.requests]
+        earlier = [request for move in history for request in move.requests]
+        request = {"do": "run", "server": server, "history": earlier, "inputs": inputs, **more}
+        try:
+            said = self._adapter.ask(request)
+        except StoppedError as error:
+            raise AdapterError(f'{error}; if the library fails, expected a result with "error"') from error
+        try:
+            response = msgspec.convert(said, RunResponse)
+            if response.error is not None:
+                raise AdapterError(f"{self._adapter.name} cannot hash its state: {response.error}")
+            results = response.results
+            fault = fault_of(results, len(inputs))
+        except (msgspec.ValidationError, RecursionError) as error:
+            fault = str(error)
+        if fault:
+            raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
+        return results
+
+    def _report(self, said: list[Any]) -> ReportedSteps:
+        text = msgspec.json.encode(said, order="sorted")
+        if text not in self._reports:
+            try:
+                steps = msgspec.convert(said, tuple[TraceStep, ...])
+            except (msgspec.ValidationError, RecursionError) as error:
+                raise AdapterError(f"{self._adapter.name}: invalid steps {shown(said)}: {error}") from error
+            sends = tuple(message for step in steps for message in step.sends)
+            for message in sends:
+                if message.id is None or self._messages.setdefault(message.id, message) != message:
+                    raise AdapterError(
+                        f'{self._adapter.name}: invalid id {message.id!r} of {message}: in "run", expected the same id '
+                        "for equal messages, and only for them"
+                    )
+            self._reports[text] = ReportedSteps(steps, sends)
+        return self._reports[text]
+
+
+def fault_of(results: Sequence[RunResult], inputs: int) -> str:
+    """Return why some results do not fit a number of inputs; "" if they do."""
+    for result in results:
+        if [result.steps, result.error, result.unsupported].count(None) != 2:
+            return 'expected exactly one of "steps", "error" and "unsupported" in each result'
+        if result.steps is not None and not result.hash:
+            return 'expected a "hash" in each result with steps'
+    ends_early = 0 < len(results) < inputs and results[-1].steps is None
+    return "" if len(results) == inputs or ends_early else f"expected {inputs} results, not {len(results)}"
+
+
+def too_coarse(
+    server: str, one: Sequence[LibraryInput], other: Sequence[LibraryInput], findings: Sequence[str]
+) -> UnsoundHashError:
+    """Return the error for two histories with the same hash, which are different states."""
+    lines = [f"After each of these two histories, server {server} has the same hash."]
+    lines += history_lines("First history:", one) + history_lines("Second history:", other)
+    advice = "So the hash omits a field that affects behaviour. Add it to the adapter's dump."
+    return UnsoundHashError("states with equal hashes behave differently", [*lines, *findings, advice])
+
+
+def history_lines(title: str, history: Sequence[LibraryInput]) -> list[str]:
+    """Return a history as numbered lines, without the first start."""
+    return (
+        [title, *(f"{number:3}. {move}" for number, move in enumerate(history[1:], 1))]
+        if history[1:]
+        else [f"{title} it has just started."]
+    )

@@ -1,0 +1,466 @@
+"""Wrap a library's server as a model process. Each step is judged in the same way as a step in a trace.
+
+The inputs are schedule events that name no server. A proposal or a read is numbered by its value.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftproof.checking.engine.protocol import SearchAborted
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.process import CrashWithin, ModelNode, changed, command, joint_changes_within, members_in
+from raftproof.checking.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ModelReadAnswer
+from raftproof.checking.raft.views import is_leader
+from raftproof.judging.adapter.cluster import mismatch
+from raftproof.judging.adapter.model_checking.library_states import (
+    Library,
+    LibraryInput,
+    LibraryState,
+    ReportedSteps,
+    UnsoundHashError,
+)
+from raftproof.judging.adapter.model_checking.reported_state import ReportedView
+from raftproof.judging.adapter.protocol import AdapterError, ClusterEvent, EventKind, Membership
+from raftproof.judging.trace.monitor import MonitorState, ServerValidator
+from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import MalformedStepError, UnknownStateError
+from raftproof.oracle.inference import PRE_VOTES, Content
+from raftspec import properties
+
+ModelInput = ClusterEvent | CrashWithin | Deliver
+
+CLIENT_REQUESTS = ("propose", "read")
+
+FIRST_WRITES = 10_000
+"""Plus a term: the number of the write that stands in for a no-op. It is above the numbers of all other writes."""
+
+ENDLESS_HIDDEN_STEPS = 12
+
+MAX_WRITES = 4
+"""A crash within a step comes after at most this many writes, and a message to each other server."""
+
+
+def event(do: EventKind, number: int = 0, member: str | None = None, to: Membership | None = None) -> ClusterEvent:
+    return ClusterEvent(number, do, "", member=member, to=to)
+
+
+START = event("restart")
+DELIVERY = event("deliver")
+NO_MONITOR_STATE = MonitorState()
+
+
+class ParentPointer(NamedTuple):
+    """The step that first led to a node or sent a message. Without a node `before`, it is the start of the server."""
+
+    pid: int
+    before: "LibraryNode | None"
+    input: ModelInput | None
+
+
+@dataclass(eq=False, slots=True, repr=False)
+class LibraryNode:
+    """A state of a library's server, with the monitor state of the validator. Equal nodes are one object.
+
+    `hidden_steps` counts the steps that have changed only its hash. Without a bound on them, it is that of the first
+    input sequence that led here.
+    """
+
+    state: LibraryState
+    monitor: MonitorState
+    crash_after: int | None
+    parent: ParentPointer
+    hidden_steps: int = 0
+
+    def __repr__(self) -> str:
+        return f"server {self.state.server} with the hash {self.state.hash[:8]}"
+
+
+@dataclass(eq=False, slots=True, repr=False)
+class LibraryMessage:
+    """A message, with the content that the judge knows. Equal messages are one object.
+
+    A vote request is sent twice: once for a receiver that has heard from a leader recently, if the adapter can tell it.
+    """
+
+    shown: msg.Message
+    content: Content
+    hears_leader: bool
+    forwards: EventKind | None
+    """The kind of the client's request that it forwards to a leader, if it does."""
+    parent: ParentPointer
+    position: int
+    """Its position among the messages that its first step sent to the same receiver."""
+
+    def __repr__(self) -> str:
+        return str(self.shown)
+
+
+class StepContext(NamedTuple):
+    """The facts about a move that its steps do not show."""
+
+    forwarded: EventKind | None = None
+    """The kind of the client's request that the delivered message forwards."""
+    leaves_a_trace: bool = True
+    """Whether doing it twice is more than doing it once: the state has changed, or the network counts copies."""
+
+
+class ValidatedInput(NamedTuple):
+    """The monitor state after some steps, the content of each sent message, and the facts for the constraint."""
+
+    monitor: MonitorState
+    contents: tuple[Content, ...]
+    outputs: tuple[ActionLabel, ...]
+
+
+class ViolationError(Exception):
+    """A step violates a property of a single server."""
+
+    def __init__(self, violated: str, reason: str) -> None:
+        super().__init__(f"{violated}: {reason}")
+        self.violated = violated
+        self.reason = reason
+
+
+class EndlessStateError(Exception):
+    """A server gets ever new hashes by steps without a visible effect. `states` are those around the last of them."""
+
+    def __init__(self, *states: LibraryState) -> None:
+        super().__init__("a server's state grows without bound")
+        self.states = states
+
+
+class LibrarySteps:
+    """The steps of all servers of a library, within bounds. `failure` is the exception that has aborted a search.
+
+    A *hidden* step changes a server's hash, but nothing that the specification or a bound sees. If a library numbers
+    its messages, they never end. `max_hidden_steps` limits them for each server; without it, EndlessStateError aborts
+    the search after `ENDLESS_HIDDEN_STEPS`. For `remembers_past`, see `ServerValidator`.
+    """
+
+    def __init__(
+        self,
+        library: Library,
+        bounds: Bounds,
+        allow: Collection[str],
+        max_hidden_steps: int | None = None,
+        remembers_past: bool = False,
+    ) -> None:
+        self._max_hidden_steps = max_hidden_steps
+        self.library = library
+        self.bounds = bounds
+        self.remembers_past = remembers_past
+        self.validator = ServerValidator(library.header, library.names[bounds.servers :], allow, remembers_past)
+        self.failure: Exception | None = None
+        self._nodes: dict[tuple[LibraryState, int, int | None, int], LibraryNode] = {}
+        self._messages: dict[tuple[str | int | None, Content, bool, EventKind | None], LibraryMessage] = {}
+        self._monitors: dict[MonitorState, MonitorState] = {}
+        # Views, monitor states and contents are one object for each value, so their ids serve as keys.
+        self._validated: dict[tuple[int, int, LibraryInput, ReportedSteps, int, StepContext], ValidatedInput] = {}
+        self._counts_copies = bounds.network is not Network.DUPLICATING
+        self._tells_hearing = bounds.pre_vote and "hears_leader" in library.can
+
+    def start(self, pid: int) -> Step:
+        before = LibraryNode(self.library.empty_disk(pid), NO_MONITOR_STATE, None, ParentPointer(pid, None, None))
+        try:
+            step = self._step(before, START, before.parent)
+        except ViolationError as error:
+            raise AdapterError(f"server {before.state.server} cannot start with an empty disk: {error}") from error
+        except UnsoundHashError as error:
+            self.failure = error
+            raise SearchAborted(error) from error
+        if not isinstance(step, Step):
+            raise AdapterError('the adapter does not support "restart", with which each history begins')
+        return step
+
+    # Inputs
+
+    def inputs(self, node: LibraryNode) -> Iterator[ModelInput]:
+        """Yield the timeouts, requests and crashes; the constraint limits their number."""
+        bounds = self.bounds
+        server = node.state.view.node.server
+        if self._may_campaign(server.id, server.current_term + 1):
+            yield event("timeout")
+        yield from (event("read", number) for number in range(1, bounds.reads + 1))
+        yield from (event("propose", number) for number in range(1, bounds.writes + 1))
+        if server.role is core.Role.LEADER:
+            yield from self._inputs_of_leader(server)
+        if bounds.heartbeats:
+            yield event("heartbeat")
+        if bounds.quorum_timeouts:
+            yield event("check_quorum")
+        if bounds.compactions and server.commit_index:
+            yield event("compact")
+        if bounds.crashes:
+            yield event("crash")
+        if bounds.crash_points and node.crash_after is None:
+            yield from map(CrashWithin, range(1, MAX_WRITES + bounds.all_servers))
+
+    def _may_campaign(self, pid: int, term: int) -> bool:
+        return term <= self.bounds.terms and self.bounds.candidates.get(term, pid) == pid
+
+    def _inputs_of_leader(self, leader: core.ServerState) -> Iterator[ClusterEvent]:
+        bounds = self.bounds
+        members = members_in(leader.log.entries, bounds)
+        # The bounds count on a no-op in each term. Where the library appends none, a free write stands in for it.
+        if leader.log.last_term != leader.current_term:
+            yield event("propose", FIRST_WRITES + leader.current_term)
+        for pid, name in enumerate(self.library.names):
+            if bounds.transfers and pid in members.voters and pid != leader.id:
+                yield event("transfer", member=name)
+            if bounds.changes and pid not in members.removed:
+                yield from (event("change", member=name, to=to) for to in self._changes(members, pid))
+        if bounds.joint:
+            yield from self._joint_changes(members)
+
+    def _joint_changes(self, members: core.Configuration) -> Iterator[ClusterEvent]:
+        """Yield the requests that enter joint consensus, or the heartbeat by which a library may leave it."""
+        if members.outgoing:
+            yield from () if self.bounds.heartbeats else [event("heartbeat")]
+            return
+        for change in joint_changes_within(self.bounds):
+            if (
+                changed(members, change).voters not in (members.voters, frozenset())
+                and not change.added & members.removed
+            ):
+                add, remove = (tuple(self.library.names[pid] for pid in sorted(each)) for each in change)
+                yield replace(event("change_voters"), add=add, remove=remove)
+
+    def _changes(self, members: core.Configuration, pid: int) -> Iterator[Membership]:
+        """A server only moves from learner to voter to removed, and the last voter stays."""
+        if self.bounds.replacements_only:
+            return
+        if self.bounds.promotions_only:
+            if pid not in members.voters:
+                yield "voter" if pid in members.learners else "learner"
+            return
+        if pid not in members.voters:
+            yield "voter"
+        if pid not in members.members and self.bounds.learners:
+            yield "learner"
+        if pid in members.members and members.voters != {pid}:
+            yield "removed"
+
+    # Steps
+
+    def step(self, node: LibraryNode, input: ModelInput) -> Step | Deferral:
+        """Return a step, or DEFER if the bounds exclude it. Raises ViolationError and SearchAborted."""
+        parent = ParentPointer(node.parent.pid, node, input)
+        if isinstance(input, CrashWithin):
+            return Step(
+                self._node(node.state, node.monitor, parent, node.hidden_steps, input.outputs),
+                (),
+                (ActionLabel(crashes=1),),
+            )
+        try:
+            return self._step(node, input, parent)
+        except ViolationError:
+            raise
+        except Exception as error:
+            self.failure = error
+            raise SearchAborted(error) from error
+
+    def move_of(self, node: LibraryNode, input: ClusterEvent | Deliver) -> LibraryInput:
+        if not isinstance(input, Deliver):
+            crash_after = None if input.do == "crash" else node.crash_after
+            return self.library.move(input if crash_after is None else replace(input, crash_after=crash_after))
+        message: LibraryMessage = input.message  # type: ignore[assignment]
+        delivery = DELIVERY
+        if message.hears_leader or node.crash_after is not None:
+            delivery = replace(DELIVERY, hears_leader=message.hears_leader, crash_after=node.crash_after)
+        return self.library.move(delivery, message.shown.id)
+
+    def _step(self, node: LibraryNode, input: ClusterEvent | Deliver, parent: ParentPointer) -> Step | Deferral:
+        move = self.move_of(node, input)
+        outcome = self.library.outcome(node.state, move)
+        if outcome is None:
+            return DEFER
+        state, report, error = outcome
+        if state is None or report is None:
+            raise ViolationError(properties.NO_PANIC.name, str(error))
+        was = node.state.view.node
+        if self._is_beyond_terms(was.server, report) or (
+            not self.bounds.forwarding and only_forwards(move, was, report)
+        ):
+            return DEFER
+        if state is node.state and len(move.requests) == 1 and not has_output(report):
+            return Step(node) if move.message else DEFER
+        received: LibraryMessage | None = input.message if isinstance(input, Deliver) else None  # type: ignore[assignment]
+        content = received.content if received else None
+        forwarded = received.forwards if received else None
+        context = StepContext(forwarded, state is not node.state or self._counts_copies)
+        key = (id(node.monitor), id(node.state.view), move, report, id(content), context)
+        if key not in self._validated:
+            self._validated[key] = self._judge(node, move, report, content, context)
+        monitor, contents, outputs = self._validated[key]
+        is_hidden = state is not node.state and state.view is node.state.view and monitor is node.monitor
+        hidden_steps = node.hidden_steps + (is_hidden and not outputs)
+        if self._max_hidden_steps is None and hidden_steps > ENDLESS_HIDDEN_STEPS:
+            raise EndlessStateError(node.state, state)
+        if self._max_hidden_steps is not None and hidden_steps > self._max_hidden_steps:
+            return DEFER
+        sends = self._sends(report.sends, contents, parent, forwarded_request(was, move, forwarded))
+        return Step(self._node(state, monitor, parent, hidden_steps), sends, outputs)
+
+    def _is_beyond_terms(self, before: core.ServerState, report: ReportedSteps) -> bool:
+        for step in report.steps:
+            state = step.state
+            term = self.library.viewer.model_term(state.term)
+            if term > self.bounds.terms:
+                return True
+            # A server that has the new term from a message has started no election, in any role and with any vote.
+            message = step.message
+            is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
+            campaigns = term > before.current_term and state.vote == step.server and not is_heard
+            if campaigns and not self._may_campaign(before.id, term):
+                return True
+        return False
+
+    def _judge(
+        self, node: LibraryNode, move: LibraryInput, report: ReportedSteps, content: Content, context: StepContext
+    ) -> ValidatedInput:
+        view = node.state.view
+        require_matching(node.state.server, move, report)
+        try:
+            monitor, contents = self.validator.judge(node.monitor, view.log, report.steps, move.message, content)
+        except StepViolation as refusal:
+            is_property = refusal.action in properties.CATALOGUE
+            name = refusal.action if is_property else properties.REFINES_THE_SPECIFICATION.name
+            raise ViolationError(name, refusal.reason) from None
+        except UnknownStateError as error:
+            raise ViolationError(properties.REFINES_THE_SPECIFICATION.name, str(error)) from None
+        label = label_of(move, report.steps, self.library.views_after(view, report), context)
+        return ValidatedInput(
+            self._monitors.setdefault(monitor, monitor), contents, () if label == NOTHING else (label,)
+        )
+
+    def _node(
+        self,
+        state: LibraryState,
+        monitor: MonitorState,
+        parent: ParentPointer,
+        hidden_steps: int,
+        crash_after: int | None = None,
+    ) -> LibraryNode:
+        key = (state, id(monitor), crash_after, 0 if self._max_hidden_steps is None else hidden_steps)
+        if key not in self._nodes:
+            self._nodes[key] = LibraryNode(state, monitor, crash_after, parent, hidden_steps)
+        return self._nodes[key]
+
+    def _sends(
+        self,
+        messages: Sequence[msg.Message],
+        contents: Sequence[Content],
+        parent: ParentPointer,
+        request: EventKind | None,
+    ) -> tuple[Send, ...]:
+        sends: list[Send] = []
+        for shown, content in zip(messages, contents, strict=True):
+            to = self.library.viewer.pid(shown.to)
+            if self._is_cut(parent.pid, to, shown):
+                continue
+            is_twice = self._tells_hearing and isinstance(shown, msg.RequestVote | msg.PreVote)
+            forwards = request if isinstance(shown, msg.Other) else None
+            for hears_leader in (False, True) if is_twice else (False,):
+                key = (shown.id, content, hears_leader, forwards)
+                if key not in self._messages:
+                    position = sum(sent.to == to for sent in sends)
+                    self._messages[key] = LibraryMessage(shown, content, hears_leader, forwards, parent, position)
+                sends.append(Send(to, self._messages[key]))
+        return tuple(sends)
+
+    def _is_cut(self, sender: int, to: int, message: msg.Message) -> bool:
+        """Return whether the bounds lose a message.
+
+        A vote request still reaches the named candidate of the next term. The bounds count on it to learn the term from
+        refusals, as ours does; but many libraries ignore old messages instead.
+        """
+        if (sender, to) not in self.bounds.cut and (to, sender) not in self.bounds.cut:
+            return False
+        next_term = self.library.viewer.model_term(message.term) + 1
+        return not (isinstance(message, msg.RequestVote) and self.bounds.candidates.get(next_term) == to)
+
+
+def forwarded_request(before: ModelNode, move: LibraryInput, received: EventKind | None) -> EventKind | None:
+    if is_leader(before):
+        return None  # a leader handles the request itself
+    if move.event.do in CLIENT_REQUESTS:
+        return move.event.do
+    return received  # it passes on another server's request
+
+
+def has_output(report: ReportedSteps) -> bool:
+    return any(step.sends or step.log or step.applied or step.answers for step in report.steps)
+
+
+def only_forwards(move: LibraryInput, before: ModelNode, report: ReportedSteps) -> bool:
+    """Return whether a server passes a client's request on, and does nothing else that the specification knows."""
+    if move.event.do not in CLIENT_REQUESTS or is_leader(before) or not report.sends:
+        return False
+    is_quiet = not any(step.log or step.applied or step.answers for step in report.steps)
+    return is_quiet and all(isinstance(sent, msg.Other) for sent in report.sends)
+
+
+def require_matching(server: str, move: LibraryInput, report: ReportedSteps) -> None:
+    """Raise MalformedStepError unless the steps of a report belong to its move."""
+    steps = report.steps
+    asked = replace(move.event, number=move.event.number or 1, server=server)  # the number 0 would mean "begin"
+    start = len(steps)
+    fault = ""
+    if len(move.requests) > 1:
+        start = next((position for position, step in enumerate(steps) if step.event == "start"), start)
+        fault = mismatch(ClusterEvent(1, "restart", server), steps[start:], None)
+    fault = fault or mismatch(asked, steps[:start], move.message)
+    if fault:
+        raise MalformedStepError(f"invalid steps of server {server}, which {move}: {fault}")
+
+
+def label_of(
+    move: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ReportedView], context: StepContext
+) -> ActionLabel:
+    """Return the facts about a move that the bounds count and the history records. `views` begin before its steps."""
+    do = move.event.do
+    before = views[0].node
+    forwarded, leaves_a_trace = context
+    is_write = do == "propose" and move.event.number < FIRST_WRITES
+    appends = any(view.node.server.log.last_index > before.server.log.last_index for view in views)
+    members = before.server.log.configuration_at(before.server.log.last_index)
+    ends_joint = appends and members is not None and members.outgoing is not None
+    elected = None
+    applied: list[AppliedAt] = []
+    for was, now in pairwise(view.node for view in views):
+        term = now.server.current_term
+        if is_leader(now) and not (is_leader(was) and was.server.current_term == term):
+            elected = (term, now.server.id)
+        new = enumerate(now.applied[len(was.applied) :], len(was.applied) + 1)
+        applied += [AppliedAt(index, Committed(entry, term)) for index, entry in new]
+    answers = [answer for step in steps for answer in step.answers]
+    return ActionLabel(
+        command=command(move.event.number) if is_write else None,
+        read=move.event.number if do == "read" else None,
+        writes=int((is_write or forwarded == "propose") and appends),
+        forwards=int(do == "propose" and not appends and leaves_a_trace),
+        read_rounds=int(is_leader(before) and "read" in (do, forwarded)),
+        heartbeats=int(do == "heartbeat" and not ends_joint),
+        crashes=int(do == "crash" and move.event.crash_after is None),
+        compactions=int(do == "compact"),
+        transfers=int(do == "transfer"),
+        quorum_timeouts=int(do == "check_quorum"),
+        changes=int(do in ("change", "change_voters")),
+        elected=elected,
+        applied=tuple(applied),
+        answered=tuple(ModelReadAnswer(number_of(answer.read), answer.applied) for answer in answers),
+    )
+
+
+def number_of(read: str) -> int:
+    digits = read.removeprefix("r")
+    if not digits.isdecimal():
+        raise MalformedStepError(f"a server answers the read {read!r}, which it has not received")
+    return int(digits)

@@ -1,0 +1,94 @@
+"""Decide whether two failed runs show the same bug, without shrinking them."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from raftproof.judging.adapter.cluster import Executed, request_name
+from raftproof.judging.adapter.duties.elections import campaign_at_timeout
+from raftproof.judging.adapter.duties.timers import time_out
+from raftproof.judging.adapter.protocol import MODES
+from raftproof.judging.adapter.replay import FinishedRun
+from raftproof.judging.adapter.reproductions.ingredients import ingredients_of
+from raftproof.judging.adapter.reproductions.numbered_steps import story_of
+from raftproof.judging.adapter.reproductions.root_causes import causes_of
+from raftproof.judging.findings.proof_layers import may_affect
+from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
+
+TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
+
+SAME_DUTY_WITHOUT_TICKS = {time_out.name: campaign_at_timeout.name}
+
+ANY_CAUSE = frozenset(["any"])
+"""A reviewer may give this cause to an entry of a baseline."""
+
+Signature = tuple[Symptom, frozenset[str]]
+
+
+class FaultPattern(NamedTuple):
+    """What identifies a finding.
+
+    Attributes:
+        symptom: What goes wrong, in any kind of step.
+        cause: For a safety violation, the guards on which it depends. For a stall, its obstacle and the broken promise
+            that explains it. For a deviation, or if nothing better is known, the kind of step in which it occurs.
+        needs: The ingredients of the run.
+    """
+
+    symptom: Symptom
+    cause: frozenset[str]
+    needs: frozenset[str]
+
+    @property
+    def signature(self) -> Signature:
+        return self.symptom, self.cause
+
+    def find_match(self, known: Iterable["FaultPattern"]) -> "FaultPattern | None":
+        """Return a known pattern with this symptom and cause, all of whose ingredients this one has too."""
+        alike = (other for other in known if other.symptom == self.symptom and other.cause in (self.cause, ANY_CAUSE))
+        return next((other for other in alike if other.needs <= self.needs), None)
+
+
+def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
+    """Return the pattern of a fault whose schedule consists of the first `length` events of a run."""
+    executed = run.cluster.executed[:length]
+    down = run.stall.down if run.stall and not symptom.deviation else None
+    needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
+    if symptom.kind == "panic":  # one assertion may catch many bugs, but no argument tells which deviation led there
+        unsafe = (deviation for event in executed for deviation in event.deviations if deviation.is_unsafe)
+        needs |= {f"the deviation {deviation.guard}" for deviation in unsafe if may_affect(deviation, symptom.rule)}
+    return FaultPattern(symptom.broad, frozenset(cause_of(run, symptom)), needs)
+
+
+def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
+    cluster, stall = run
+    if symptom.deviation:
+        return [place_of(symptom.deviation)]
+    if stall:
+        cause = [stall.obstacle] if stall.obstacle else []
+        if stall.cause and stall.cause.is_promised:
+            duty = stall.cause.duty.name
+            cause.append(SAME_DUTY_WITHOUT_TICKS.get(duty, duty))
+        return cause
+    last_step = deviation_kind(symptom.rule, [cluster.start, *cluster.executed][-1])
+    if symptom.kind != "safety":  # the symptom of a panic already names its function
+        return [f"a server at {input_of(last_step)}"]
+    causes = causes_of(symptom.rule, story_of(cluster, len(cluster.executed)), cluster.can)
+    return [cause.deviation.guard for cause in causes] or [place_of(last_step)]
+
+
+def place_of(kind: DeviationKind) -> str:
+    return kind._replace(input=input_of(kind)).place
+
+
+def input_of(kind: DeviationKind) -> str:
+    """Name the input of a step. A tick may stand for any timer, so all timers have the same name."""
+    return "a timer" if kind.input in TIME_INPUTS else kind.input
+
+
+def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
+    message = executed.message
+    before = executed.before
+    if message is None:
+        return DeviationKind(guard, before.role, executed.fired_timer or request_name(executed.event), "none")
+    term: MessageTerm = "same" if message.term == before.term else "older" if message.term < before.term else "newer"
+    return DeviationKind(guard, before.role, type(message).__name__, term)

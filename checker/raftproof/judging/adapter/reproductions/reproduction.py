@@ -1,0 +1,383 @@
+"""Turn a failed run into a *reproduction*: a short schedule that has been replayed, with an explanation."""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import PurePath
+from typing import NamedTuple
+
+import msgspec
+
+from raftproof.judging.adapter.cluster import AdapterCluster, Checks, Executed
+from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
+from raftproof.judging.adapter.protocol import Adapter, StackFrame
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, deviation_kind, pattern_of
+from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, without_ingredient
+from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep, story_of
+from raftproof.judging.adapter.reproductions.root_causes import causes_of
+from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
+from raftproof.judging.adapter.shrinking import complexity, shrunk, without_clocks
+from raftproof.judging.findings.budget import LimitReachedError
+from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.proof_layers import DeviatingStep, may_affect
+from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
+from raftproof.judging.judgement import Deviation, Violation, unmet_requirement
+from raftspec import properties
+
+MAX_DETAIL_CHARACTERS = 200
+
+FALLBACKS = 6
+
+TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
+
+
+@dataclass(frozen=True)
+class Reproduction:
+    """A schedule that shows a fault. All step numbers are positions in `saved.steps`, counted from 1.
+
+    Attributes:
+        violation: The violated property; for a deviation, the false guard.
+        causes: The deviations that a safety violation depends on, or the neglected duty that explains a stall.
+            For all faults but safety violations, also the earlier deviations that are only suspects.
+        needs: The ingredients of the schedule, such as "a restart".
+        saved: The schedule and its steps. For a stall, the steps include the recovery.
+        pattern: What identifies the fault.
+        found_by: The part of the suite.
+        original_length: The number of events before shrinking; None if it was not shrunk.
+        unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
+        turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
+        has_ticks: Whether the library's own timers ran. Otherwise, a liveness violation rests on the judge's timers.
+        promises: The duties that were promised for the run.
+        traceback: For a failure, the calls that led to it, the outermost first.
+        obstacle: For a liveness violation, what keeps the cluster from its goal.
+        is_minimal: Whether shrinking has ended before its budget was spent.
+    """
+
+    symptom: Symptom
+    violation: Violation
+    causes: tuple[DeviatingStep, ...]
+    needs: tuple[str, ...]
+    saved: SavedSchedule
+    pattern: FaultPattern
+    found_by: str
+    original_length: int | None = None
+    unmet_goal: str = ""
+    turning_point: int | None = None
+    traceback: tuple[StackFrame, ...] = ()
+    obstacle: str = ""
+    is_minimal: bool = False
+    has_ticks: bool = False
+    promises: frozenset[str] = frozenset()
+
+    @property
+    def is_repeated(self) -> bool:
+        return self.saved.is_repeated
+
+    def server_of(self, step: int) -> str:
+        return self.saved.steps[step - 1].server
+
+    @property
+    def title(self) -> str:
+        """The symptom in a few words. That of a failure names its line."""
+        if not self.traceback:
+            return Finding(self).title
+        innermost = self.traceback[-1]
+        caller = next((frame for frame in reversed(self.traceback) if not frame.in_adapter), None)
+        if caller is innermost:
+            return f"the library fails at {innermost.place}"
+        called = f", called by the library at {caller.place}" if caller else ""
+        return f"the adapter fails at {innermost.place}{called}"
+
+    @property
+    def length(self) -> int:
+        return len(self.saved.events)
+
+    @property
+    def guards(self) -> frozenset[str]:
+        return frozenset(cause.deviation.guard for cause in self.causes)
+
+
+class ObservedFault(NamedTuple):
+    """A symptom that a run shows after `length` events. It is far cheaper to make than a `Reproduction`."""
+
+    run: FinishedRun
+    symptom: Symptom
+    length: int
+    pattern: FaultPattern
+
+    def reproduction(self, found_by: str) -> Reproduction:
+        return reproduction_of(self.run, self.symptom, found_by)
+
+    def schedules_without(self, ingredients: Collection[str]) -> list[Schedule]:
+        """Return the schedules that test whether the fault really needs each of some ingredients."""
+        cluster, schedule = self.run.cluster, self.run.schedule
+        if self.symptom.deviation:  # a later step of the same kind may deviate for another reason
+            end = max(end for symptom, end in deviation_symptoms(cluster) if symptom == self.symptom)
+            schedule = Schedule(cluster.setup, tuple(cluster.events[:end]))
+        plainer = (without_ingredient(schedule, cluster.executed, name) for name in sorted(ingredients))
+        return list(dict.fromkeys(filter(None, plainer)))
+
+
+def faults_in(run: FinishedRun) -> Iterator[ObservedFault]:
+    """Yield the violation that ends a run, and its first deviation of each kind."""
+    lengths = {ending: len(run.schedule.events)} if (ending := violation_symptom(run)) else {}
+    for symptom, length in deviation_symptoms(run.cluster):
+        lengths.setdefault(symptom, length)
+    for symptom, length in lengths.items():
+        yield ObservedFault(run, symptom, length, pattern_of(run, symptom, length))
+
+
+def violation_symptom(run: FinishedRun) -> Symptom | None:
+    violation = run.cluster.violation
+    if violation is None:
+        return None
+    if run.stall is not None:
+        return Symptom("stall", violation.rule, run.stall.goal)
+    if violation.rule in (VALID_RESPONSES, TIMELY_RESPONSES):
+        return Symptom("adapter", violation.rule)
+    if violation.rule == properties.NO_PANIC.name:
+        places = [f"in {frame.function or PurePath(frame.file).name}" for frame in run.cluster.traceback[-1:]]
+        return Symptom(
+            "panic", violation.rule, " ".join([without_values(run.cluster.failure)[:MAX_DETAIL_CHARACTERS], *places])
+        )
+    return Symptom("safety", violation.rule)
+
+
+def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
+    """Yield each deviation of a run, with the number of events up to it."""
+    run = [cluster.start, *cluster.executed] if cluster.validator.deviations or cluster.duties.neglects else []
+    for request, executed in enumerate(run):
+        for deviation in executed.deviations:
+            yield Symptom("deviation", deviation.guard, deviation=deviation_kind(deviation.guard, executed)), request
+
+
+def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
+    """Return the schedule of a run up to a symptom; None if it has none such."""
+    if symptom.kind != "deviation":
+        return run.schedule if violation_symptom(run) == symptom else None
+    end = next((end for found, end in deviation_symptoms(run.cluster) if found == symptom), None)
+    return None if end is None else Schedule(run.cluster.setup, tuple(run.cluster.events[:end]))
+
+
+def shrunk_reproduction(
+    adapter: Adapter,
+    found: Reproduction,
+    max_requests: int,
+    must_stop: Callable[[], bool],
+    known: Collection[FaultPattern] = (),
+    keeps_pattern: bool = False,
+) -> Reproduction:
+    """Shrink the schedule of a reproduction, and repeat the result with all checks.
+
+    A shorter schedule often shows a more frequent bug with the same symptom. So if the original schedule matches no
+    `known` pattern, then neither does the result. With `keeps_pattern`, and for each stall, the original also matches
+    the result: the cause is the same, and no ingredient is added.
+    """
+    if found.symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
+        return found
+    avoided = [
+        other for other in known if other.symptom == found.pattern.symptom and not found.pattern.find_match([other])
+    ]
+    keeps_pattern |= found.symptom.kind == "stall"
+    attempts = ShrinkAttempts(adapter, found, max_requests, must_stop, avoided, keeps_pattern)
+    original = found.saved.schedule
+    with suppress(*END_OF_RUN):
+        shrunk(attempts.without_needless_ingredients(original), attempts)
+        # The attempts had short recoveries, in which a library may only be slow. So an earlier one may have to do.
+        for schedule in attempts.fallbacks(original):
+            repeated = replay(adapter, schedule)
+            if attempts.schedule_with_fault(repeated):
+                is_minimal = not attempts.is_spent()
+                turning_point = find_turning_point(repeated) if is_minimal else None
+                result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
+                return replace(result, original_length=found.original_length or found.length, is_minimal=is_minimal)
+    return replace(found, saved=msgspec.structs.replace(found.saved, is_repeated=False))
+
+
+@dataclass
+class ShrinkAttempts:
+    """Replays the candidates of a shrinker. They are compared with the specification only if their guards matter."""
+
+    adapter: Adapter
+    found: Reproduction
+    max_requests: int
+    must_stop: Callable[[], bool]
+    avoided: Collection[FaultPattern]
+    keeps_pattern: bool
+    requests: int = 0
+    successes: list[Schedule] = field(default_factory=list)
+    executed: Sequence[Executed] = ()
+    """The events of the last schedule that has shown the fault, with their results."""
+
+    def __call__(self, schedule: Schedule) -> Schedule | None:
+        if self.is_spent():
+            raise LimitReachedError
+        symptom = self.found.symptom
+        has_guards = symptom.kind != "stall" and symptom.rule not in DUTIES
+        needs_guards = has_guards and (symptom.deviation or self.avoided or self.keeps_pattern)
+        checks: Checks = "specification" if needs_guards else "properties"
+        try:
+            run = replay(self.adapter, schedule, checks, patience=1, tests_leader=symptom.detail in GOALS_OF_A_LEADER)
+        except END_OF_RUN:  # the adapter may not support a smaller cluster
+            self.requests += 1
+            return None
+        self.requests += len(run.cluster.requests)
+        if run.cluster.violation is not None and run.cluster.violation.rule == TIMELY_RESPONSES:
+            raise LimitReachedError
+        if showing := self.schedule_with_fault(run):
+            self.successes.append(showing)
+            self.executed = run.cluster.executed
+        return showing
+
+    def is_spent(self) -> bool:
+        return self.requests >= self.max_requests or self.must_stop()
+
+    def schedule_with_fault(self, run: FinishedRun) -> Schedule | None:
+        """Return the schedule of a run up to the fault that is being shrunk; None if it shows none, or another bug."""
+        showing = schedule_showing(run, self.found.symptom)
+        if showing and (self.avoided or self.keeps_pattern):
+            pattern = pattern_of(run, self.found.symptom, len(showing.events))
+            if pattern.find_match(self.avoided) or (
+                self.keeps_pattern and not self.found.pattern.find_match([pattern])
+            ):
+                return None
+        return showing
+
+    def without_needless_ingredients(self, schedule: Schedule) -> Schedule:
+        """Leave out time and whole ingredients. These few attempts do most for recognizing the fault in other runs."""
+        self.executed = replay(self.adapter, schedule._replace(down=None), "nothing").cluster.executed
+        with suppress(LimitReachedError):
+            if schedule.setup.options.ticks or any(event.do == "tick" for event in schedule.events):
+                schedule = self(without_clocks(schedule, self.executed)) or schedule
+            for ingredient in sorted(self.found.pattern.needs):
+                plainer = without_ingredient(schedule, self.executed, ingredient)
+                schedule = (plainer and self(plainer)) or schedule
+        return schedule
+
+    def fallbacks(self, original: Schedule) -> list[Schedule]:
+        """Return the simplest schedule that has shown the fault, a few of those before it, and the original."""
+        simplest_first = sorted(self.successes, key=complexity)
+        return list(dict.fromkeys([*simplest_first[:: 1 + len(simplest_first) // FALLBACKS], original]))
+
+
+def find_turning_point(run: FinishedRun) -> int | None:
+    """Return the number of the request that makes a cluster stall, by replaying the prefixes of its schedule.
+
+    Returns None if the run has no stall, or if the cluster stalls without any request.
+    """
+    schedule = run.schedule
+
+    def stalls(length: int) -> bool:
+        prefix = schedule._replace(events=schedule.events[:length])
+        return replay(run.cluster.adapter, prefix).cluster.violation is not None
+
+    recovering, stalling = 0, len(schedule.events)
+    with suppress(*END_OF_RUN):
+        if run.stall is not None and stalling and not stalls(0):
+            length = stalling - 1  # in a shrunk schedule, it is nearly always the last request
+            while recovering < length:
+                recovering, stalling = (recovering, length) if stalls(length) else (length, stalling)
+                length = (recovering + stalling) // 2
+            return stalling
+    return None
+
+
+def reproduction_of(
+    run: FinishedRun, symptom: Symptom, found_by: str, turning_request: int | None = None
+) -> Reproduction:
+    """Describe a run up to a symptom. `turning_request` is the result of `find_turning_point`."""
+    cluster = run.cluster
+    if symptom.kind == "deviation":
+        run = FinishedRun(cluster)
+        end = next(end for found, end in deviation_symptoms(cluster) if found == symptom)
+    else:
+        end = run.stall.loop.stop if run.stall else len(cluster.executed)
+    story = story_of(cluster, end, run.stall)
+    if symptom.kind == "deviation":  # the request may have further steps
+        last = next(step for step in reversed(story) if symptom.rule in (each.guard for each in step.deviations))
+        story = story[: story.index(last) + 1]
+        violation = next(each.first for each in last.deviations if each.guard == symptom.rule)
+    else:
+        assert cluster.violation is not None
+        violation = cluster.violation
+    stall = run.stall
+    is_safety = symptom.kind == "safety"
+    causes = causes_of(symptom.rule, story, cluster.can) if is_safety else suspects_in(story, symptom, stall)
+    marks = marks_in(story, symptom, causes)
+    turning_point = None
+    if turning_request:  # after idle ticks, the next step shows their effect
+        turning_point = next((step.number for step in story if step.request >= turning_request), None)
+        marks[turning_point or 0].append(TURNING_POINT)
+    length = stall.start if stall else end
+    return Reproduction(
+        symptom,
+        violation if stall else replace(violation, where=f"step {story[-1].number:,}"),
+        causes,
+        tuple(sorted(ingredients_of(cluster.setup, cluster.executed[:length], run.schedule.down))),
+        saved_schedule(run, end, violation, story, marks),
+        pattern_of(run, symptom, length),
+        found_by,
+        unmet_goal=stall.unmet_goal if stall else "",
+        turning_point=turning_point,
+        traceback=cluster.traceback if symptom.kind == "panic" else (),
+        obstacle=stall.obstacle if stall else "",
+        has_ticks=cluster.has_ticks,
+        promises=cluster.promises,
+    )
+
+
+def suspects_in(story: Sequence[StoryStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
+    """Return the first step with each deviation that may explain a fault other than a safety violation."""
+    neglect = stall.cause if stall else None
+
+    def is_suspect(step: StoryStep, deviation: Deviation) -> bool:
+        if not may_affect(deviation, symptom.rule):
+            return False
+        if symptom.kind == "deviation":
+            return step is story[-1] or (deviation.is_unsafe and step.server == story[-1].server)
+        if deviation.is_neglect:
+            return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
+        if stall:  # even a step that is harmless for safety can keep a cluster from recovering
+            return step.request > stall.start and neglect is None
+        return symptom.kind != "adapter" and deviation.is_unsafe
+
+    first: dict[str, DeviatingStep] = {}
+    for step in story:
+        for deviation in step.deviations:
+            if is_suspect(step, deviation) and (deviation.guard not in first or deviation.guard == symptom.rule):
+                first[deviation.guard] = DeviatingStep(step.number, deviation)
+    if neglect and neglect.duty.name not in first:  # it fell due only after the steps that are shown
+        reason = Violation("", "", neglect.duty.name, str(neglect))
+        first[neglect.duty.name] = DeviatingStep(0, Deviation(reason, neglect.duty.name, False, is_neglect=True))
+    return tuple(first.values())
+
+
+def marks_in(story: Sequence[StoryStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
+    """Mark the causes, the false guards of a violating step, and the first step with each other unsafe deviation."""
+    marks: dict[int, list[Mark]] = defaultdict(list)
+    caused_by = {cause.deviation.guard for cause in causes}
+    marked: set[str] = set()
+    for step in story:
+        is_last = step is story[-1] and symptom.kind == "safety"
+        others = []
+        for deviation in step.deviations:
+            guard = deviation.guard
+            if DeviatingStep(step.number, deviation) in causes or (is_last and guard in caused_by):
+                title = (
+                    f"This step neglects the duty {guard}" if deviation.is_neglect else f"Raft forbids this ({guard})"
+                )
+                marks[step.number].append(Mark(title, explanation_of(deviation)))
+            elif not deviation.is_neglect and (is_last or (deviation.is_unsafe and guard not in marked)):
+                others.append(deviation)
+            marked.add(guard)
+        if others:
+            title = f"This step also deviates ({', '.join(deviation.guard for deviation in others)})"
+            marks[step.number].append(Mark(title, "; ".join(map(explanation_of, others))))
+    return marks
+
+
+def explanation_of(deviation: Deviation) -> str:
+    return unmet_requirement(deviation.first) or deviation.first.reason

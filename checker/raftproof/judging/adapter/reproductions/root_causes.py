@@ -1,0 +1,321 @@
+"""Find the cause of a safety violation: the unsafe deviations that the violation depends on.
+
+The proof says that an unsafe deviation precedes each safety violation. But a library with several bugs shows all of
+them in most runs. So the search begins with the facts that contradict each other, such as two elections, or a commit
+and the election of a leader without that entry. It follows the safety argument (section 5.4.3) backwards from these
+facts, and stops at the first deviations that explain them. A deviation that it does not reach is no cause.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+
+from raftproof.judging.adapter.reproductions.apply_and_read_causes import (
+    blame_replaced_leader,
+    find_apply_mistake,
+    find_early_read,
+    find_serving_step,
+    find_stale_read,
+)
+from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep
+from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of
+from raftproof.judging.judgement import Deviation
+from raftproof.judging.trace.guards import PENDING_WRITES, UNCONFIRMED_READ
+from raftproof.oracle import steps as msg
+from raftproof.oracle.inference import FROM_LEADER
+from raftspec import properties
+
+Causes = list[DeviatingStep]
+GuardFilter = Callable[[Deviation], bool]
+
+UNELECTED = ("lead-without-a-quorum", "count-votes-nobody-gave", "lead-before-the-write", "lead-on-after-restart")
+"""The guards by which a server leads a term to which it has no right."""
+
+UNFIT_CANDIDATE = ("no-up-to-date-check", "show-another-log")
+"""The guards by which a server gets a vote although its log is behind."""
+
+
+def is_about_votes(deviation: Deviation) -> bool:
+    return layer_of(deviation) is ProofLayer.ELECTIONS and not is_about_members(deviation)
+
+
+def is_about_logs(deviation: Deviation) -> bool:
+    return layer_of(deviation) is ProofLayer.LOGS or deviation.first.rule == PENDING_WRITES
+
+
+def is_about_commits(deviation: Deviation) -> bool:
+    is_late_heartbeat = deviation.guard == "heartbeat-beyond-match"
+    return is_late_heartbeat or (layer_of(deviation) is ProofLayer.COMMITS and deviation.guard not in UNFIT_CANDIDATE)
+
+
+def is_about_entries(deviation: Deviation) -> bool:
+    return is_about_logs(deviation) or is_about_commits(deviation)
+
+
+def is_about_members(deviation: Deviation) -> bool:
+    return deviation.first.rule in ("ChangeConfiguration", "Apply") or deviation.guard == "campaign-two-changes-behind"
+
+
+def named(guards: Collection[str]) -> GuardFilter:
+    return lambda deviation: deviation.guard in guards
+
+
+def unsafe_in(steps: Iterable[StoryStep | None], is_relevant: GuardFilter) -> Causes:
+    return [
+        DeviatingStep(step.number, deviation)
+        for step in filter(None, steps)
+        for deviation in step.deviations
+        if deviation.is_unsafe and is_relevant(deviation)
+    ]
+
+
+def causes_of(rule: str, story: Sequence[StoryStep], can: Collection[str] = ()) -> tuple[DeviatingStep, ...]:
+    """Return the causes of the violation in the last step of a story, in the order of their steps.
+
+    `can` has the capabilities of the adapter.
+    """
+    search = CauseSearch(story, "lease_free_reads" in can)
+    explain = EXPLANATIONS.get(rule, CauseSearch.of_one_step)
+    causes: list[DeviatingStep] = []
+    for cause in sorted(next(filter(None, explain(search)), []), key=lambda cause: cause.step):
+        # One mistake may make several guards false in a step, and may be repeated in later steps.
+        if not any(cause.step == other.step or cause.deviation.guard == other.deviation.guard for other in causes):
+            causes.append(cause)
+    return tuple(causes)
+
+
+def led_term(step: StoryStep) -> int | None:
+    """Return the term in which a server acts as a leader in a step."""
+    if step.after.role == "leader":
+        return step.after.term
+    return next((message.term for message in step.sends if type(message) in FROM_LEADER), None)
+
+
+class CauseSearch:
+    """Searches a story. Each method whose name begins with `of_` yields possible causes, the most direct ones first."""
+
+    def __init__(self, story: Sequence[StoryStep], must_confirm_reads: bool) -> None:
+        self._must_confirm_reads = must_confirm_reads
+        self._steps = [step for step in story if step.reported]
+        self._last = self._steps[-1]
+        self._sent_in = {message.id: step for step in self._steps for message in step.sends}
+        self._elections: dict[tuple[str, int], StoryStep] = {}
+        self._first_commits: dict[int, StoryStep] = {}
+        for step in self._steps:
+            if (term := led_term(step)) is not None:
+                self._elections.setdefault((step.server, term), step)
+            for index in range(step.before.commit + 1, min(step.after.commit, len(step.log)) + 1):
+                self._first_commits.setdefault(index, step)
+
+    # The contradictions
+
+    def of_two_leaders(self) -> Iterator[Causes]:
+        term = led_term(self._last) or self._last.after.term
+        elections = [step for (_, led), step in self._elections.items() if led == term]
+        yield [cause for election in elections for cause in self._unelected(election)]
+        # Both had a quorum. So a server has voted twice, or the quorums belong to different configurations.
+        voters = [{vote.server for vote in self._votes_for(election)} | {election.server} for election in elections]
+        common = set.intersection(*voters) if voters else set()
+        for server in sorted(common):
+            yield self._forgotten_votes(server, term)
+        if not common:
+            yield from self.of_incomplete_leader()  # it may lack a committed configuration
+            yield self._of_members(elections)
+
+    def of_one_vote(self) -> Iterator[Causes]:
+        yield unsafe_in([self._last], is_about_votes)
+        yield self._forgotten_votes(self._last.server, self._last.after.term)
+
+    def of_incomplete_leader(self) -> Iterator[Causes]:
+        for election in reversed(self._elections.values()):
+            earlier = [
+                index for index, commit in self._first_commits.items() if commit.after.term < election.after.term
+            ]
+            if lost := self._missing(election, earlier):
+                yield from self._of_lost_entries(lost, [], election)
+                return
+
+    def of_other_commit(self) -> Iterator[Causes]:
+        last = self._last
+        lost = self._missing(last, range(1, min(last.after.commit, len(self._first_commits)) + 1))
+        if type(last.received) is msg.InstallSnapshot and not lost:  # only its members can be wrong
+            yield unsafe_in([self._sender_of(last)], is_about_members)
+        if last.after.commit <= last.before.commit or not lost:  # no other commit contradicts the step
+            yield unsafe_in([last], is_about_entries) or unsafe_in([last], is_about_members)
+            yield find_apply_mistake(self._steps)
+            yield self._grounds_of(last) if last.after.commit > last.before.commit else []
+            return
+        yield from self._of_lost_entries(lost, [last], self._election_behind(last))
+
+    def of_deleted_entry(self) -> Iterator[Causes]:
+        """A server has lost an entry that it had committed or acknowledged, or acknowledges one that it lacks."""
+        last = self._last
+        yield unsafe_in([last], is_about_entries)
+        yield unsafe_in([self._sender_of(last)], is_about_logs)
+        kept = next((at for at, entry in enumerate(last.old_log) if last.log[at : at + 1] != (entry,)), None)
+        own_commit = None if kept is None else self._commit_of(last.server, kept + 1, last)
+        if own_commit:
+            yield from self._of_lost_entries([], [own_commit], self._election_behind(last))
+        acknowledgements = [step for step in self._history(last) if acknowledges(step, 1)]
+        yield unsafe_in(acknowledgements, is_about_entries)
+        yield from self._of_logs([last])
+
+    def of_different_logs(self) -> Iterator[Causes]:
+        last = self._last
+        yield unsafe_in([last], is_about_logs)
+        yield unsafe_in([self._sender_of(last)], is_about_logs)
+        latest = {step.server: step for step in self._steps}
+        yield from self._of_logs([last, *(step for step in latest.values() if contradicts(step, last))])
+
+    def of_stale_read(self) -> Iterator[Causes]:
+        """The read was served wrongly, or else the reader or the writer had no right to lead."""
+        assert self._last.reported is not None
+        read = find_stale_read(self._steps)
+        if read and (missed := self._first_commits.get(read.needed)):
+            serving = find_serving_step(self._steps, read)
+            # A confirmation only rules out a later leader. It would not have helped a leader that is the latest.
+            if serving is None or serving.after.term < missed.after.term:
+                yield unsafe_in([self._last], named([UNCONFIRMED_READ]))
+                if serving and self._must_confirm_reads:
+                    yield blame_replaced_leader(serving, read, self._last)
+            elif serving.after.term > missed.after.term and not self._missing(serving, [read.needed]):
+                yield find_early_read(serving, read, self._last)
+        commit = self._first_commits.get(1 + min((each.applied for each in self._last.reported.answers), default=-1))
+        elections = filter(None, map(self._election_behind, filter(None, (self._last, commit))))
+        yield [cause for election in elections for cause in self._unelected(election)]
+        yield unsafe_in([commit], is_about_commits)
+
+    def of_wrong_order(self) -> Iterator[Causes]:
+        yield unsafe_in([self._last], is_about_entries) or find_apply_mistake(self._steps)
+
+    def of_one_step(self) -> Iterator[Causes]:
+        yield unsafe_in([self._last], is_about_entries)
+        if self._last.after.commit > self._last.before.commit:
+            yield self._grounds_of(self._last)
+
+    # The facts behind them
+
+    def _of_lost_entries(
+        self, lost: Sequence[int], commits: Sequence[StoryStep], election: StoryStep | None
+    ) -> Iterator[Causes]:
+        """Either a commit was premature, or the leader that lacks the entries should not have been elected."""
+        commits = [*commits, *(self._first_commits[index] for index in lost)]
+        votes = self._votes_for(election) if election else []
+        holders = [vote for vote in votes if len(self._missing(vote, lost)) < len(lost) or not lost]
+        requests = [self._sender_of(vote) for vote in holders]
+        leaders = [election, *(self._election_behind(commit) for commit in commits if led_term(commit))]
+        unelected = [cause for leader in leaders if leader for cause in self._unelected(leader)]
+        yield unsafe_in(commits, is_about_commits) + unelected + unsafe_in(holders + requests, named(UNFIT_CANDIDATE))
+        yield unsafe_in(commits, is_about_logs)
+        yield [cause for commit in commits for cause in self._grounds_of(commit)]
+        if not (lost and holders):  # otherwise, the two quorums had a server in common
+            yield self._of_members([*commits, *filter(None, [election])])
+        yield from self._of_logs([*commits, *votes, *filter(None, [election])])
+
+    def _grounds_of(self, commit: StoryStep) -> Causes:
+        """Return the deviations in what a commit rests on: acknowledgements, or the word of a leader."""
+        index = commit.before.commit + 1
+        if commit.before.role != "leader" and commit.after.role != "leader":
+            sender = self._sender_of(commit)
+            earlier = sender and self._commit_of(sender.server, index, sender)
+            causes = unsafe_in([sender], is_about_entries) or unsafe_in([earlier], is_about_commits)
+            return causes or (self._grounds_of(earlier) if earlier else [])
+        term = [step for step in self._history(commit) if step.after.term == commit.after.term]
+        acknowledgements = [step for step in map(self._sender_of, term) if step and acknowledges(step, index)]
+        counted = unsafe_in(term, named(["count-acknowledgements-nobody-sent"]))
+        return counted + unsafe_in(acknowledgements, is_about_entries)
+
+    def _of_logs(self, ends: Sequence[StoryStep]) -> Iterator[Causes]:
+        """Yield the deviations in the steps that have written the logs of some servers, and in the leaders' steps."""
+        writes = [step for end in ends for step in self._history(end) if writes_log(step)]
+        yield unsafe_in(writes, is_about_logs)
+        yield unsafe_in(map(self._sender_of, writes), is_about_logs)
+        elections = {step.number: step for step in map(self._election_behind, writes) if step}
+        yield [cause for election in elections.values() for cause in self._unelected(election)]
+
+    def _of_members(self, decisions: Sequence[StoryStep]) -> Causes:
+        """Return the deviations by which elections or commits have used configurations with disjoint quorums."""
+        used = [state.configuration for step in decisions for state in (step.before, step.after)]
+        sources = (step for step in self._steps if step.after.configuration in used)
+        return unsafe_in(sources, is_about_members) or unsafe_in(self._steps, is_about_members)
+
+    def _unelected(self, election: StoryStep) -> Causes:
+        """Return the deviations by which a server leads without a right. One with a quorum of votes has the right."""
+        own = [step for step in self._steps if (step.server, step.after.term) == (election.server, election.after.term)]
+        if election.after.role != "leader":
+            return unsafe_in([election], named(["append-entries-from-anyone"]))
+        return unsafe_in(own, named(UNELECTED))
+
+    def _forgotten_votes(self, server: str, term: int) -> Causes:
+        """Return the deviations in the steps in which a server has granted, changed or lost its vote in a term."""
+        own = [step for step in self._steps if step.server == server]
+        changes = [
+            step for step in own if step.before.vote != step.after.vote and term in (step.before.term, step.after.term)
+        ]
+        grants = [step for step in own if any(is_vote(sent) and sent.term == term for sent in step.sends)]
+        writes = [step for step in own if step.reported and step.reported.disk and step.after.term >= term]
+        return unsafe_in(changes + grants, is_about_votes) or unsafe_in(writes, named(["overwrite-a-promise"]))
+
+    # Links between steps
+
+    def _history(self, end: StoryStep) -> list[StoryStep]:
+        return [step for step in self._steps if step.server == end.server and step.number <= end.number]
+
+    def _sender_of(self, step: StoryStep) -> StoryStep | None:
+        """Return the step that has sent the message which a step receives."""
+        return self._sent_in.get(step.executed.message.id) if step.received and step.executed.message else None
+
+    def _election_behind(self, step: StoryStep) -> StoryStep | None:
+        """Return the election of the leader that acts in a step, or whose message the step handles."""
+        message = step.received
+        if message is not None and type(message) in FROM_LEADER:
+            return self._elections.get((message.sender, message.term))
+        return self._elections.get((step.server, step.after.term))
+
+    def _votes_for(self, election: StoryStep) -> list[StoryStep]:
+        """Return the steps in which other servers have granted the votes that a leader got before its election."""
+        received = (step for step in self._history(election) if step.received and is_vote(step.received))
+        votes = (step for step in received if step.received and step.received.term == election.after.term)
+        return list(filter(None, map(self._sender_of, votes)))
+
+    def _commit_of(self, server: str, index: int, end: StoryStep) -> StoryStep | None:
+        own = (step for step in reversed(self._history(end)) if step.server == server)
+        return next((step for step in own if step.before.commit < index <= step.after.commit), None)
+
+    def _missing(self, step: StoryStep, indexes: Iterable[int]) -> list[int]:
+        """Return those of some indexes at which a step's server lacks the entry that was committed first."""
+        commits = self._first_commits
+        return [at for at in indexes if at in commits and step.log[at - 1 : at] != commits[at].log[at - 1 : at]]
+
+
+def is_vote(message: msg.Message) -> bool:
+    return isinstance(message, msg.RequestVoteResponse) and message.granted
+
+
+def acknowledges(step: StoryStep, index: int) -> bool:
+    return any((msg.acknowledged_index(sent) or 0) >= index for sent in step.sends)
+
+
+def writes_log(step: StoryStep) -> bool:
+    """Return whether a step changes its server's log, in memory or on disk."""
+    disk = step.reported.disk if step.reported else None
+    return step.log != step.old_log or (disk is not None and disk.log is not None)
+
+
+def contradicts(one: StoryStep, other: StoryStep) -> bool:
+    """Return whether two logs have an entry of the same term at some index, but differ up to there."""
+    same = [at for at, (a, b) in enumerate(zip(one.log, other.log, strict=False), 1) if a.term == b.term]
+    return bool(same) and one.log[: same[-1]] != other.log[: same[-1]]
+
+
+EXPLANATIONS: dict[str, Callable[[CauseSearch], Iterator[Causes]]] = {
+    properties.ELECTION_SAFETY.name: CauseSearch.of_two_leaders,
+    properties.ONE_VOTE_PER_TERM.name: CauseSearch.of_one_vote,
+    properties.TERMS_NEVER_GO_BACK.name: CauseSearch.of_one_vote,
+    properties.LEADER_COMPLETENESS.name: CauseSearch.of_incomplete_leader,
+    properties.STATE_MACHINE_SAFETY.name: CauseSearch.of_other_commit,
+    properties.APPLIED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
+    properties.ACKNOWLEDGED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
+    properties.LOG_MATCHING.name: CauseSearch.of_different_logs,
+    properties.LINEARIZABLE_READS.name: CauseSearch.of_stale_read,
+    properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name: CauseSearch.of_wrong_order,
+}
+"""By the violated property. Any other property is broken by a single step."""

@@ -1,0 +1,254 @@
+"""The file format for a schedule and the steps that an implementation took while running it."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.common.errors import FormatError
+from raftproof.common.files import write_file
+from raftproof.common.saved_files import FileKind, read_saved
+from raftproof.common.wording import counted
+from raftproof.judging.adapter.cluster import PAUSE_EVENTS, AdapterCluster
+from raftproof.judging.adapter.descriptions import describe_input, describe_result, describe_step
+from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
+from raftproof.judging.adapter.replay import FinishedRun, Schedule
+from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep, steps_until, story_of
+from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
+from raftproof.judging.judgement import Violation
+from raftproof.model import Network
+from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftspec.properties import NO_PANIC
+
+FORMAT = FileKind.ADAPTER_SCHEDULE.format
+
+SILENT_EVENTS = ("crash", *PAUSE_EVENTS)
+"""No adapter reports a step for these events."""
+
+FAILURE_RULES = (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
+
+STEPS_AT_EACH_END = 12
+
+NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",), "unreachable": ("member",)}
+
+
+class Mark(NamedTuple):
+    """What is wrong with a step: a few words, and an explanation."""
+
+    title: str
+    text: str
+
+
+class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A step of the story of a schedule (see `raftproof.judging.adapter.reproductions.numbered_steps`).
+
+    Attributes:
+        input: The server's input, in words.
+        message_id: The delivered message, if the adapter has reported no step.
+        is_reported: Whether the step is the next one in the trace.
+        remark: The end of the step's sentence, for facts that the trace does not show.
+    """
+
+    server: str
+    input: str
+    message_id: str | int | None = None
+    is_reported: bool = False
+    remark: str = ""
+    crashes: bool = False
+    marks: tuple[Mark, ...] = ()
+
+
+class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
+    """All that a replay needs. `servers` includes the spares. For a stall, a recovery without `down` follows."""
+
+    servers: tuple[str, ...]
+    spares: tuple[str, ...] = ()
+    network: Network
+    seed: int
+    options: ClusterOptions = NO_OPTIONS
+    promises: tuple[str, ...] = ()
+    down: tuple[str, ...] | None = None
+    events: tuple[ClusterEvent, ...]
+
+    @property
+    def schedule(self) -> Schedule:
+        members = tuple(server for server in self.servers if server not in self.spares)
+        setup = ClusterSetup(members, self.spares, self.options, self.seed, self.network, self.promises)
+        return Schedule(setup, self.events, self.down)
+
+
+class SavedSchedule(StoredSchedule, frozen=True):
+    """A schedule, the rule that an adapter broke in it, and the trace."""
+
+    format: str
+    rule: str
+    reason: str
+    implementation: str = msgspec.field(name="peer")
+    header: TraceHeader
+    trace: tuple[TraceStep, ...]
+    requests: tuple[dict[str, Any], ...] = ()
+    """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
+    is_repeated: bool = True
+    """False if the same requests did not show the fault again."""
+    story: tuple[SavedStep, ...] | None = None
+    failed: SavedStep | None = None
+    """In a file without a story: the last request, if no step was reported for it."""
+
+    recovery_start: int | None = None
+    loop_start: int | None = None
+    """The numbers of steps before the recovery, and before those that repeat: in the story, or else in the trace."""
+
+    @property
+    def steps(self) -> Sequence[SavedStep]:
+        """The story. Earlier versions did not save one, so their files are told from the trace."""
+        if self.story is not None:
+            return self.story
+        steps = [SavedStep(step.server, describe_step(step), is_reported=True) for step in self.later_steps]
+        return [*steps, *filter(None, [self.failed])]
+
+    @property
+    def later_steps(self) -> list[TraceStep]:
+        """The trace without the first step of each server."""
+        first = {step.server: position for position, step in reversed(list(enumerate(self.trace)))}
+        return [step for position, step in enumerate(self.trace) if position != first[step.server]]
+
+    @property
+    def recovery(self) -> tuple[int, int]:
+        """The numbers of `steps` before the recovery, and before those that repeat."""
+        starts = 0 if self.story is not None else len(self.trace) - len(self.later_steps)
+        loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
+        return (self.recovery_start or starts) - starts, loop_start
+
+
+def saved_schedule(
+    run: FinishedRun, end: int, violation: Violation, story: Sequence[StoryStep], marks: Mapping[int, Sequence[Mark]]
+) -> SavedSchedule:
+    """Return the first `end` events of a run, with their story and the marks of its steps."""
+    cluster, stall = run
+    setup = cluster.setup
+    requests = [*cluster.request_counts, len(cluster.requests)][end]
+    has_failed = violation.rule in FAILURE_RULES
+    steps = [
+        saved_step(step, marks.get(step.number, ()), has_failed and step is story[-1]) for step in story if step.number
+    ]
+    return SavedSchedule(
+        format=FORMAT,
+        servers=setup.servers,
+        network=cluster.network,
+        seed=setup.seed,
+        events=run.schedule.events[:end],
+        rule=violation.rule,
+        reason=violation.reason,
+        implementation=cluster.implementation,
+        header=cluster.header,
+        trace=tuple(step.reported for step in story if step.reported),
+        spares=setup.spares,
+        options=setup.options,
+        promises=setup.promises,
+        requests=tuple(cluster.requests[:requests]),
+        story=tuple(steps),
+        down=stall.down if stall else None,
+        recovery_start=steps_until(story, stall.start) if stall else None,
+        loop_start=steps_until(story, stall.loop.start) if stall else None,
+    )
+
+
+def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> SavedStep:
+    event, message = step.executed.event, step.executed.message
+    reported: Sequence[TraceStep | None] = step.executed.steps or (None,)
+    # A request's own step comes first. Its further steps, and those of a timer, have their own inputs.
+    is_own = step.request > 0 and step.reported is reported[0] and event.do != "tick"
+    if event.do == "tick" and not step.reported and not has_failed:
+        input = f"does nothing for {counted(step.idle_ticks + 1, 'tick')}"
+        return SavedStep(step.server, input, crashes=event.crash_after is not None, marks=tuple(marks))
+    if step.reported and (not is_own or step.reported.timer or step.reported.failed_call):
+        input = describe_step(step.reported)
+    else:
+        input = describe_input(replace(event, crash_after=None, hears_leader=False), message, peer_prefix="server ")
+    crashes_within = event.crash_after is not None and step.reported is reported[-1]
+    remarks = {
+        "again": is_own and step.executed.is_duplicate,
+        "just after hearing from a leader": is_own and event.hears_leader,
+        f"after {counted(step.idle_ticks + 1, 'tick')}": event.do == "tick" and step.idle_ticks > 0,
+        "with no visible effect": not (step.reported or has_failed or crashes_within or event.do in SILENT_EVENTS),
+        f"but crashes during this step, {crash_point(event.crash_after or 0)}": crashes_within,
+    }
+    return SavedStep(
+        step.server,
+        input,
+        message.id if message and not step.reported else None,
+        is_reported=step.reported is not None,
+        remark="".join(f", {remark}" for remark, applies in remarks.items() if applies),
+        crashes=event.do == "crash" or crashes_within,
+        marks=tuple(marks),
+    )
+
+
+def story_in_words(cluster: AdapterCluster) -> tuple[str, ...]:
+    """Return a numbered line for each step of a run that is no finding, or only for its first and last steps."""
+    has_failed = cluster.violation is not None and cluster.violation.rule in FAILURE_RULES
+    story = [step for step in story_of(cluster, len(cluster.executed)) if step.number]
+    lines = []
+    for step in story:
+        saved = saved_step(step, (), has_failed and step is story[-1])
+        result = describe_result(step.reported, step.before) if step.reported else ""
+        lines.append(f"{step.number}. server {step.server} {saved.input}{saved.remark}{result and f': {result}'}")
+    if (omitted := len(lines) - 2 * STEPS_AT_EACH_END) > 1:
+        lines[STEPS_AT_EACH_END:-STEPS_AT_EACH_END] = [f"... {omitted:,} steps"]
+    return tuple(lines)
+
+
+def crash_point(effects: int) -> str:
+    if not effects:
+        return "before it writes or sends anything"
+    return f"after at most {counted(effects, 'disk write or message', 'disk writes or messages')}"
+
+
+def write_schedule(saved: msgspec.Struct, path: Path) -> None:
+    """Write a schedule of any kind. Raises UsageError."""
+    write_file(path, msgspec.json.format(msgspec.json.encode(saved), indent=1).decode() + "\n")
+
+
+def read_schedule(path: Path) -> SavedSchedule:
+    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
+    if fault := fault_of_schedule(saved.schedule) or fault_of_steps(saved):
+        raise FormatError(str(path), 0, fault)
+    return saved
+
+
+def fault_of_schedule(schedule: Schedule) -> str:
+    """Return why a schedule from a file cannot be replayed; "" if it can."""
+    servers = schedule.setup.servers
+    if not schedule.setup.members:
+        return "expected at least one server that is not a spare"
+    if len(set(servers)) < len(servers):
+        return "`servers` names a server twice"
+    for server in servers:
+        if not server.isprintable():  # a newline would add lines to every part of the report
+            return f"invalid server name {server!r}: expected printable characters"
+    if strangers := set(schedule.down or ()).difference(servers):
+        return f"`down` names server {min(strangers)!r}, which is not in `servers`"
+    return fault_of_events(schedule.events, servers)
+
+
+def fault_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) -> str:
+    for event in events:
+        for name in (event.server, event.sender, event.member, *event.add, *event.remove):
+            if name not in (*servers, None):
+                return f"event {event.number} names server {name!r}, which is not in `servers`"
+        for name in NEEDED_FIELDS.get(event.do, ()):
+            if getattr(event, name) is None:
+                return f"event {event.number} is a {event.do}: expected its `{name}`"
+    return ""
+
+
+def fault_of_steps(saved: SavedSchedule) -> str:
+    """Return why the steps of a file cannot be told; "" if they can."""
+    if unknown := {*(step.server for step in saved.trace), *(step.server for step in saved.steps)} - {*saved.servers}:
+        return f"a step names server {min(unknown)!r}, which is not in `servers`"
+    if [step.server for step in saved.steps if step.is_reported] != [step.server for step in saved.later_steps]:
+        return "the reported steps in `story` are not those in `trace`"
+    return ""
