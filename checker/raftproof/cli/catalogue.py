@@ -33,8 +33,8 @@ USES = {
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
         Command("simulate", "check.simulate.simulate", "Check random behaviours of a large cluster"),
         Command("explorer", "check.explorer.command.explorer", "Step through a new or saved run in the browser"),
-        Command("replay", "check.replay.command.replay", "Run a saved counterexample again"),
-        Command("mutants", "check.mutants.command.mutants", "Confirm that the model checker finds known Raft bugs"),
+        Command("replay", "check.replay.replay", "Run a saved counterexample again"),
+        Command("mutants", "check.mutants.mutants", "Confirm that the model checker finds known Raft bugs"),
         Command(
             "fault-tolerance",
             "check.fault_tolerance.command.fault_tolerance",
@@ -57,15 +57,13 @@ USES = {
         Command("judge threads", "judge.threads.threads", "Find races in a Go Raft that uses goroutines and locks"),
     ),
     "Run a key-value store with etcd's API": (
-        Command("cluster", "serve.cluster.command.cluster", "Run an etcd-compatible cluster on this machine"),
+        Command("cluster", "serve.cluster.cluster", "Run an etcd-compatible cluster on this machine"),
         Command("serve", "serve.command.serve", "Run one server of a cluster"),
-        Command("snapshot status", "serve.snapshot.command.status", "Verify a backup"),
-        Command(
-            "snapshot restore", "serve.snapshot.command.restore", "Create a new cluster's data directory from a backup"
-        ),
-        Command("data inspect", "serve.data.command.inspect", "Find damage in data directories, and show what is lost"),
-        Command("data salvage", "serve.data.command.salvage", "Copy the usable data out of a damaged data directory"),
-        Command("torture", "serve.torture.command.torture", "Run our servers under faults, and check their behaviour"),
+        Command("snapshot status", "serve.snapshot.status", "Verify a backup"),
+        Command("snapshot restore", "serve.snapshot.restore", "Create a new cluster's data directory from a backup"),
+        Command("data inspect", "serve.data.inspect", "Find damage in data directories, and show what is lost"),
+        Command("data salvage", "serve.data.salvage", "Copy the usable data out of a damaged data directory"),
+        Command("torture", "serve.torture.torture", "Run our servers under faults, and check their behaviour"),
     ),
 }
 """The commands, under the headings of the help."""

@@ -19,14 +19,11 @@ from raftproof.checking.raft.liveness.faults import LastingFault
 from raftproof.checking.raft.liveness.forecast import FaultScenario
 from raftproof.checking.raft.mutant_checks import MutantsResult
 from raftproof.checking.report import result_document
+from raftproof.checking.report.fault_tolerance.failure_table import document_of as table_document
+from raftproof.checking.report.fault_tolerance.lasting_fault import FaultAnswer, answer_document
 from raftproof.cli.catalogue import COMMANDS
-from raftproof.cli.check.fault_tolerance.answer import FaultAnswer, answer_document
-from raftproof.cli.check.fault_tolerance.report import document_of as table_document
 from raftproof.cli.exits import exit_code
-from raftproof.cli.judge.history_report import HistoriesReport, judged_file, unfinished_file
 from raftproof.cli.prove.report import Reporter
-from raftproof.cli.serve.data.report import DirectoryReport, InspectionResult, inspection_document
-from raftproof.cli.serve.torture.report import TortureSeries, run_document, torture_document
 from raftproof.common.budget import INTERRUPTED
 from raftproof.common.report.junit import junit_outcome
 from raftproof.common.verdict import NEGATIVE, POSITIVE, BaseResult, Conclusion, Verdict
@@ -38,6 +35,7 @@ from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history.result import HistoryJudgement
 from raftproof.judging.judgement import Judgement, document_of
 from raftproof.judging.report import explorations
+from raftproof.judging.report.history_files import HistoriesReport, judged_file, unfinished_file
 from raftproof.judging.threads.lab import CourseJudgement
 from raftproof.judging.threads.verdict import ThreadsJudgement
 from raftproof.proving import (
@@ -61,6 +59,8 @@ from raftproof.proving.report.quorums import deployment_report, plan_report, rul
 from raftproof.proving.results import ClusterCondition
 from raftproof.proving.safety.induction import SafetyProof
 from raftproof.proving.stages import ProofRun, ProofStage
+from raftproof.serving.report.data import DirectoryReport, InspectionResult, inspection_document
+from raftproof.serving.report.torture import TortureSeries, run_document, torture_document
 from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from raftproof.serving.torture.state_machine import MachineResult
 from raftspec.proof import RAFT

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.cli.serve.torture.report import TortureSeries, torture_document, verdict_line
 from raftproof.common.report.junit import junit_outcome
 from raftproof.judging.judgement import Deviation, Judgement, Violation, document_of
 from raftproof.pytest_plugin import judged
+from raftproof.serving.report.torture import TortureSeries, torture_document, verdict_line
 from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from raftproof.serving.torture.state_machine import MachineResult
 

@@ -15,7 +15,7 @@ from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.raft_narrator import RaftNarrator
-from raftproof.cli.check.suite import exploration_line
+from raftproof.checking.report.suite import exploration_line
 from raftproof.cli.main import main
 from raftproof.narration.page import Page, to_json
 from raftproof.narration.sentences import message_text

@@ -16,9 +16,9 @@ from raftproof.checking.raft.check.route import CheckObserver, LevelResult, Raft
 from raftproof.checking.raft.liveness.continuations import lifting_text
 from raftproof.checking.raft.rules import variant_options, variant_text
 from raftproof.checking.raft.terms import UNCOUNTED
+from raftproof.checking.report.raft_check import ReportOptions, ResultReport, result_report
 from raftproof.checking.report.text import MARKS
 from raftproof.cli.check.options import CheckOptions
-from raftproof.cli.check.report import ReportOptions, ResultReport, result_report
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.common.budget import LimitKind
 from raftproof.common.errors import UsageError

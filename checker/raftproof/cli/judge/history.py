@@ -11,7 +11,6 @@ import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import USAGE_ERROR, exit_code
-from raftproof.cli.judge import history_report
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
@@ -28,6 +27,7 @@ from raftproof.judging.history.judge import EXPLANATION_ROUND, MAX_CONFIGURATION
 from raftproof.judging.history.loading import ValueText
 from raftproof.judging.history.models.transactions import ISOLATION_LEVELS
 from raftproof.judging.judgement import JudgeInterrupt
+from raftproof.judging.report import history_files
 from raftproof.judging.report.history_picture import page, picture, require_picture
 
 HISTORY = o.OptionGroup("The history")
@@ -164,7 +164,7 @@ def judge_one(
     try:
         judgement = judge(file)
     except FormatError as error:
-        write_junit([history_report.unreadable_file(file, error)], junit)
+        write_junit([history_files.unreadable_file(file, error)], junit)
         raise
     except JudgeInterrupt as interrupt:
         judgement = cast(HistoryJudgement, interrupt.judgement)
@@ -172,32 +172,32 @@ def judge_one(
     if picture_file:
         path = Path(picture_file)
         write_file(path, picture(judgement) if path.suffix.lower() == ".svg" else page(judgement))
-    write_junit([history_report.judged_file(judgement)], junit)
+    write_junit([history_files.judged_file(judgement)], junit)
     print_judgement(judgement, NOT_COVERED, json, verbose)
     return code
 
 
-def reports_in_order(files: Sequence[str], judge: FileJudge, tasks: Tasks) -> Iterator[history_report.FileReport]:
+def reports_in_order(files: Sequence[str], judge: FileJudge, tasks: Tasks) -> Iterator[history_files.FileReport]:
     """Yield a report for each file. After Ctrl-C, that includes the results that were waiting behind a slow file."""
-    finished: dict[int, history_report.FileReport] = {}
+    finished: dict[int, history_files.FileReport] = {}
     position = 0
     results = tasks.completed(partial(report_of_file, judge), enumerate(files), tasks.width, in_new_process=False)
     with suppress(KeyboardInterrupt):
         for (number, file), report in results:
-            finished[number] = report or history_report.unfinished_file(file, "its worker process died")
+            finished[number] = report or history_files.unfinished_file(file, "its worker process died")
             while position in finished:
                 position += 1
                 yield finished[position - 1]
     for number, file in enumerate(files[position:], position):
-        yield finished.get(number) or history_report.unfinished_file(file, "interrupted")
+        yield finished.get(number) or history_files.unfinished_file(file, "interrupted")
 
 
-def report_of_file(judge: FileJudge, numbered_file: tuple[int, str]) -> history_report.FileReport:
+def report_of_file(judge: FileJudge, numbered_file: tuple[int, str]) -> history_files.FileReport:
     _, file = numbered_file
     try:
-        return history_report.judged_file(judge(file))
+        return history_files.judged_file(judge(file))
     except FormatError as error:
-        return history_report.unreadable_file(file, error)
+        return history_files.unreadable_file(file, error)
 
 
 def is_ordinary(file: str) -> bool:
@@ -227,17 +227,17 @@ def judge_several(
         elif not report.conclusion.is_positive or len(files) <= MAX_LISTED_FILES:
             print_text(report.headline, json)
         elif len(reports) % math.ceil(len(files) / MAX_LISTED_FILES) == 0:
-            print_text(history_report.progress_line(reports, len(files)), json)
-    overall = history_report.HistoriesReport(reports)
+            print_text(history_files.progress_line(reports, len(files)), json)
+    overall = history_files.HistoriesReport(reports)
     code = USAGE_ERROR if overall.is_invalid else exit_code(overall.conclusion)
     write_junit(reports, junit)
     write_document("histories", overall.to_dict(), json)
     if not verbose:
         print_text("\n".join(["", *wrapped(SEVERAL_NOT_COVERED)]), json)
-    print_text(f"\n{history_report.summary_line(reports)}", json)
+    print_text(f"\n{history_files.summary_line(reports)}", json)
     return code
 
 
-def write_junit(reports: Sequence[history_report.FileReport], path: Path | None) -> None:
+def write_junit(reports: Sequence[history_files.FileReport], path: Path | None) -> None:
     if path:
-        write_file(path, history_report.junit_report(reports))
+        write_file(path, history_files.junit_report(reports))

@@ -51,7 +51,7 @@ from raftproof.checking.raft.mutants import (
     PreVoteKeepsTerm,
     StaysWithDeadLeader,
 )
-from raftproof.cli.check.fault_tolerance.report import example_lines
+from raftproof.checking.report.fault_tolerance.failure_table import example_lines
 from raftproof.cli.main import main
 from raftproof.common.budget import Budget
 from raftproof.common.tasks import Tasks, tasks_on

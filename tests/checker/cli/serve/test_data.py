@@ -9,7 +9,7 @@ import pytest
 
 from raftimpl.core.types import Entry, Persist
 from raftproof.cli.main import main
-from raftproof.cli.serve.data.report import DirectoryReport, best_of
+from raftproof.serving.report.data import DirectoryReport, best_of
 from tests.impl.node.storage.directories import opened
 from tests.impl.node.test_api import Add, Cluster, with_cluster
 

@@ -11,7 +11,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, TimerState
 from raftproof.cli.options import parse_directed_cut
-from raftproof.cli.serve.torture.report import TortureSeries, torture_text
+from raftproof.serving.report.torture import TortureSeries, torture_text
 from raftproof.serving.torture.lasting_cuts import cut_text, draw_cut, find_outage, leaves_connected_majority
 from raftproof.serving.torture.mutants import ServerMutant
 from raftproof.serving.torture.runs import STEADY_UNDER_CUT, TorturePlan, torture_servers

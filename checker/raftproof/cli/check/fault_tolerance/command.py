@@ -7,15 +7,15 @@ from typing import Annotated
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft.fault_tolerance import RUNS, explore_failures, require_time, runs_with_changes
 from raftproof.checking.raft.rules import variant_name, variant_named
-from raftproof.cli import options as o
-from raftproof.cli.check.fault_tolerance.answer import (
+from raftproof.checking.report.fault_tolerance.failure_table import document_of, fault_tolerance_text, row_summary
+from raftproof.checking.report.fault_tolerance.lasting_fault import (
     FaultAnswer,
     answer_document,
     answer_picture,
     answer_text,
     find_answer,
 )
-from raftproof.cli.check.fault_tolerance.report import document_of, fault_tolerance_text, row_summary
+from raftproof.cli import options as o
 from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document

@@ -41,8 +41,8 @@ def cluster(
       raftproof cluster --servers 5 --data-dir my-cluster
     """
     with o.importing_server():
-        from raftproof.cli.serve.cluster.report import introduction, show_status_until_all_exit
         from raftproof.serving import launcher
+        from raftproof.serving.report.cluster import introduction, show_status_until_all_exit
 
     o.require_range("--servers", servers, 1, MAX_SERVERS)
     ports = [launcher.Ports(client_port + n * port_spacing, peer_port + n * port_spacing) for n in range(servers)]

@@ -21,7 +21,7 @@ from raftproof.common.files import require_directory, require_writable
 from raftproof.common.tasks import tasks_on
 
 if TYPE_CHECKING:
-    from raftproof.cli.serve.torture.report import TortureSeries
+    from raftproof.serving.report.torture import TortureSeries
     from raftproof.serving.torture.runs import TorturePlan, TortureRun
 
 CLUSTER = o.OptionGroup("The cluster")
@@ -102,7 +102,7 @@ def torture(
     require_writable(json)
     require_directory(keep, "--keep")
     with o.importing_server():
-        from raftproof.cli.serve.torture.report import mutant_list, torture_document, torture_text
+        from raftproof.serving.report.torture import mutant_list, torture_document, torture_text
         from raftproof.serving.torture.mutants import mutant_named
         from raftproof.serving.torture.runs import TorturePlan
         from raftproof.serving.torture.series import run_series
@@ -126,7 +126,7 @@ def torture(
 
 def collect_runs(plan: "TorturePlan", runs: Iterable["TortureRun"]) -> "TortureSeries":
     """Execute the runs, and print each result on stderr as it arrives. After Ctrl-C, return the finished runs."""
-    from raftproof.cli.serve.torture.report import TortureSeries, run_summary  # needs the extra `server`
+    from raftproof.serving.report.torture import TortureSeries, run_summary  # needs the extra `server`
 
     started = time.monotonic()
     finished = []

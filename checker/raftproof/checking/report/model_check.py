@@ -14,9 +14,9 @@ from raftproof.checking.raft.coverage.source import new_measurement, reports_of_
 from raftproof.checking.report import result_document
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.document import counterexample_document
+from raftproof.checking.report.raft_check import ResultReport, file_stem, not_covered_lines, save_pictures
 from raftproof.checking.report.raft_narrator import narrator_for
 from raftproof.checking.report.text import result_rows, row, verdict_text
-from raftproof.cli.check.report import ResultReport, file_stem, not_covered_lines, save_pictures
 from raftproof.common.wording import counted
 from raftproof.model import PropertyKind, System, Value
 from raftproof.model.actions import variables_of

@@ -43,7 +43,7 @@ def inspect(
     require_writable(json)
     with o.importing_server():
         from raftimpl.node.storage.inspection import inspected
-        from raftproof.cli.serve.data.report import InspectionResult, inspection_document, inspection_text, report_of
+        from raftproof.serving.report.data import InspectionResult, inspection_document, inspection_text, report_of
 
     reports = []
     for directory in directories:
@@ -82,7 +82,7 @@ def salvage(
     with o.importing_server():
         from raftimpl.node.salvage import salvage
         from raftimpl.node.storage.inspection import inspected
-        from raftproof.cli.serve.data.report import report_of, salvage_document, salvage_text
+        from raftproof.serving.report.data import report_of, salvage_document, salvage_text
 
     with o.server_errors_as_usage_errors(), inspected(directory) as found:
         server = salvage(found, target, name)

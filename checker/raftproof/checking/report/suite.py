@@ -16,8 +16,8 @@ from raftproof.checking.raft.rules import describe_variant
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.checking.report.document import result_document
+from raftproof.checking.report.raft_check import recovery_summary
 from raftproof.checking.report.text import row, row_prefix
-from raftproof.cli.check.report import recovery_summary
 from raftproof.cli.progress import PLAIN_INTERVAL_SECONDS
 from raftproof.cli.terminal import unescaped
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list

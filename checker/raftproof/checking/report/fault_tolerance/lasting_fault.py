@@ -27,7 +27,7 @@ from raftproof.checking.raft.liveness.forecast import (
 )
 from raftproof.checking.raft.liveness.survivors import UnfinishedError
 from raftproof.checking.raft.rules import describe_variant, variant_named, variant_options
-from raftproof.cli.check.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
+from raftproof.checking.report.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.common.errors import RaftproofError
 from raftproof.common.report.tables import plain_table, table_text
 from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped

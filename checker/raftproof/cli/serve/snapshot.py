@@ -46,7 +46,7 @@ def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
     require_writable(json)
     with o.importing_server():
         from raftimpl.etcd.server.backups import read_backup
-        from raftproof.cli.serve.snapshot.report import backup_document, backup_table
+        from raftproof.serving.report.snapshot import backup_document, backup_table
 
     with open_backup(file) as backup:
         store = read_backup(backup)

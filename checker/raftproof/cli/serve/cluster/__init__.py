@@ -1,1 +1,0 @@
-"""`raftproof cluster`."""

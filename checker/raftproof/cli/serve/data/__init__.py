@@ -1,1 +1,0 @@
-"""`raftproof data inspect` and `data salvage`."""

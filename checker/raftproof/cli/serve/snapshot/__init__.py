@@ -1,1 +1,0 @@
-"""`raftproof snapshot status` and `snapshot restore`."""
