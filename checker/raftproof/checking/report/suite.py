@@ -1,10 +1,7 @@
-"""The report of `raftproof check` without bounds: the progress of the suite, and a summary of its bounds."""
+"""The report of `raftproof check` without bounds: a line for each exploration, and a summary of their bounds."""
 
 import shlex
-import sys
-import time
-from collections.abc import Callable, Sequence
-from itertools import cycle
+from collections.abc import Sequence
 from typing import Any
 
 from raftproof.checking.engine import Result
@@ -18,16 +15,11 @@ from raftproof.checking.raft.suite.results import SuiteResults, without_differen
 from raftproof.checking.report.document import result_document
 from raftproof.checking.report.raft_check import recovery_summary
 from raftproof.checking.report.text import row, row_prefix
-from raftproof.cli.progress import PLAIN_INTERVAL_SECONDS
-from raftproof.cli.terminal import unescaped
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.common.verdict import POSITIVE
-from raftproof.common.wording import counted, counted_states, listed, sentence
+from raftproof.common.wording import counted, counted_states, sentence
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
-
-MAX_LINES_FOR_EXPLORATIONS = 3
-"""So few explorations fit on the screen with a line for each."""
 
 
 def suite_as_commands(suite: Sequence[Exploration]) -> str:
@@ -41,54 +33,6 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
         by_name = shlex.join(["--exploration", exploration.name])
         lines.append(f"raftproof check {exploration.bounds.as_options() if exploration.is_exhaustive else by_name}")
     return "\n".join(lines)
-
-
-class SuitePrinter:
-    """Prints each exploration when it ends. As in pytest, a passing one gets only a mark, unless `verbose`."""
-
-    def __init__(self, suite: Sequence[Exploration], verbose: bool, write: Callable[[str], None]) -> None:
-        self._suite = suite
-        self._write = write
-        self._has_line_for_each = verbose or len(suite) <= MAX_LINES_FOR_EXPLORATIONS
-        self._finished = 0
-        self._marks_in_line = 0
-        self._printed_at = time.monotonic()
-        self._spinner = cycle("|/-\\")
-
-    def show_life(self, seconds: float) -> None:
-        """Show on stderr that a long exploration is no hang. On a terminal, the next mark overwrites the spinner."""
-        if sys.stderr.isatty():
-            print(f"{next(self._spinner)}\b", end="", file=unescaped(sys.stderr), flush=True)
-        elif time.monotonic() - self._printed_at >= 2 * PLAIN_INTERVAL_SECONDS:
-            self._printed_at = time.monotonic()
-            print(f"check: {self._finished} of {len(self._suite)} explored ({seconds:.0f} s)", file=sys.stderr)
-
-    def start(self) -> None:
-        legend = " (* = with restricted elections or links)" if self._has_line_for_each else ""
-        clusters = sum(not exploration.seeds for exploration in self._suite)
-        runs = sum(len(exploration.seeds or ()) for exploration in self._suite)
-        parts = [counted(clusters, "small cluster")] if clusters else []
-        parts += [counted(runs, "sampled run")] if runs else []
-        self._write("\n".join(wrapped(f"Exploring {listed(parts)}{legend}:")) + "\n")
-
-    def add(self, exploration: Exploration, result: Result | None) -> None:
-        self._printed_at = time.monotonic()
-        is_plain = result is not None and without_difference_property(result).conclusion.is_positive
-        if self._has_line_for_each or not is_plain:
-            self.end_line()
-            self._finished += 1
-            self._write(exploration_line(exploration, result) + "\n")
-            return
-        self._finished += 1
-        self._write("✓" if self._marks_in_line else "  ✓")
-        self._marks_in_line += 1
-        if self._marks_in_line >= text_columns() - len("   (1,000 of 1,000)"):
-            self.end_line()
-
-    def end_line(self) -> None:
-        if self._marks_in_line:
-            self._write(f" ({self._finished} of {len(self._suite)})\n")
-        self._marks_in_line = 0
 
 
 def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str | None) -> list[str]:

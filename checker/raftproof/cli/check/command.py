@@ -29,26 +29,21 @@ from raftproof.checking.raft.suite.selection import select_explorations, suite_p
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report import dot, graphml
 from raftproof.checking.report.labels import Labels, labels_for
+from raftproof.checking.report.levels import levels_title
 from raftproof.checking.report.model_check import arcs_in, model_report
 from raftproof.checking.report.raft_check import ReportOptions, result_report
-from raftproof.checking.report.suite import (
-    SuitePrinter,
-    exploration_documents,
-    first_narrowed,
-    suite_as_commands,
-    suite_rows,
-)
+from raftproof.checking.report.suite import exploration_documents, first_narrowed, suite_as_commands, suite_rows
 from raftproof.cli import options as o
 from raftproof.cli.check.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
 from raftproof.cli.check.levels_report import (
     CheckWithProgress,
     LevelPrinter,
     levels_report,
-    levels_title,
     narrowing_advice,
     simulate_command,
 )
 from raftproof.cli.check.options import CheckOptions
+from raftproof.cli.check.suite_progress import SuitePrinter
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr, pulsing

@@ -2,15 +2,24 @@
 
 import signal
 import sys
+import time
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.cli import options as o
 from raftproof.cli.exits import INTERNAL_ERROR, SUCCESS, USAGE_ERROR
+from raftproof.cli.progress import status_on_stderr
 from raftproof.common.errors import UsageError
+from raftproof.common.wording import printable
+
+if TYPE_CHECKING:
+    from raftproof.serving.launcher import ServerProcess
 
 MAX_PORT = 65535
+
+STATUS_INTERVAL_S = 1.0
 
 CLUSTER = o.OptionGroup("Cluster")
 
@@ -42,7 +51,7 @@ def cluster(
     """
     with o.importing_server():
         from raftproof.serving import launcher
-        from raftproof.serving.report.cluster import introduction, show_status_until_all_exit
+        from raftproof.serving.report.cluster import introduction
 
     o.require_range("--servers", servers, 1, MAX_SERVERS)
     ports = [launcher.Ports(client_port + n * port_spacing, peer_port + n * port_spacing) for n in range(servers)]
@@ -66,6 +75,22 @@ def cluster(
             return USAGE_ERROR if any(server.could_not_start() for server in running) else INTERNAL_ERROR
     except KeyboardInterrupt:
         return SUCCESS
+
+
+def show_status_until_all_exit(servers: Sequence["ServerProcess"]) -> None:
+    """Report on stderr each server that exits. A terminal also gets a live line with the state of all."""
+    from raftproof.serving.report.cluster import state_of  # needs the extra `server`
+
+    reported: set[str] = set()
+    with status_on_stderr("cluster") as status:
+        while len(reported) < len(servers):
+            for server in servers:
+                if server.has_exited() and server.name not in reported:
+                    reported.add(server.name)
+                    print(printable(f"{server.exit_text()}; its log: {server.log}"), file=sys.stderr, flush=True)
+            if status.is_live:
+                status.show("   ".join(f"{server.name}: {state_of(server)}" for server in servers))
+            time.sleep(STATUS_INTERVAL_S)
 
 
 def require_ports(ports: list[int], error_prefix: str) -> None:

@@ -1,15 +1,10 @@
 """The output of `raftproof cluster`: how to connect, and the state of the servers."""
 
-import sys
-import time
 from collections.abc import Sequence
 
-from raftproof.cli.progress import status_on_stderr
 from raftproof.common.report.wrapping import wrapped
-from raftproof.common.wording import counted, printable
+from raftproof.common.wording import counted
 from raftproof.serving.launcher import ServerProcess
-
-STATUS_INTERVAL_S = 1.0
 
 FIRST_COMMANDS = """
 Try it in another terminal:
@@ -31,20 +26,6 @@ def introduction(servers: Sequence[ServerProcess], is_temporary: bool) -> str:
     endpoints = ",".join(server.client_url for server in servers)
     lines.append(FIRST_COMMANDS.format(endpoints=endpoints, first_url=servers[0].client_url))
     return "\n".join(lines)
-
-
-def show_status_until_all_exit(servers: Sequence[ServerProcess]) -> None:
-    """Report on stderr each server that exits. A terminal also gets a live line with the state of all."""
-    reported: set[str] = set()
-    with status_on_stderr("cluster") as status:
-        while len(reported) < len(servers):
-            for server in servers:
-                if server.has_exited() and server.name not in reported:
-                    reported.add(server.name)
-                    print(printable(f"{server.exit_text()}; its log: {server.log}"), file=sys.stderr, flush=True)
-            if status.is_live:
-                status.show("   ".join(f"{server.name}: {state_of(server)}" for server in servers))
-            time.sleep(STATUS_INTERVAL_S)
 
 
 def state_of(server: ServerProcess) -> str:
