@@ -12,8 +12,8 @@ from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.check.route import LevelResult, new_check
 from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.report.commands.levels import level_words
 from raftproof.checking.report.coverage import features_outside
-from raftproof.checking.report.levels import level_words
 from raftproof.cli import options as o
 from raftproof.cli.exits import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr

@@ -12,10 +12,10 @@ from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.raft import MUTANTS, Bounds, raft_system
 from raftproof.checking.raft.liveness.synchrony import liveness_property
 from raftproof.checking.raft.suite import SUITE
+from raftproof.checking.report.commands.suite import exploration_line
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.raft_narrator import RaftNarrator
-from raftproof.checking.report.suite import exploration_line
 from raftproof.cli.main import main
 from raftproof.narration.page import Page, to_json
 from raftproof.narration.sentences import message_text

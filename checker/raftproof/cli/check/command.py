@@ -28,11 +28,16 @@ from raftproof.checking.raft.suite.runs import run_suite
 from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report import dot, graphml
+from raftproof.checking.report.commands.levels import levels_title
+from raftproof.checking.report.commands.model_check import arcs_in, model_report
+from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
+from raftproof.checking.report.commands.suite import (
+    exploration_documents,
+    first_narrowed,
+    suite_as_commands,
+    suite_rows,
+)
 from raftproof.checking.report.labels import Labels, labels_for
-from raftproof.checking.report.levels import levels_title
-from raftproof.checking.report.model_check import arcs_in, model_report
-from raftproof.checking.report.raft_check import ReportOptions, result_report
-from raftproof.checking.report.suite import exploration_documents, first_narrowed, suite_as_commands, suite_rows
 from raftproof.cli import options as o
 from raftproof.cli.check.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
 from raftproof.cli.check.levels_report import (

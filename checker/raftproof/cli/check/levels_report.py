@@ -14,12 +14,12 @@ from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.check.route import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
 from raftproof.checking.raft.rules import variant_options
 from raftproof.checking.raft.terms import UNCOUNTED
-from raftproof.checking.report.levels import (
+from raftproof.checking.report.commands.levels import (
     level_line,
     level_words,
     requested_words,
 )
-from raftproof.checking.report.raft_check import ReportOptions, ResultReport, result_report
+from raftproof.checking.report.commands.raft_check import ReportOptions, ResultReport, result_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.common.budget import LimitKind

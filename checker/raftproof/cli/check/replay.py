@@ -7,7 +7,7 @@ import typer
 
 from raftproof.checking.raft.check.deviations import is_deviation
 from raftproof.checking.report import counterexample_file
-from raftproof.checking.report.replay import replay_text
+from raftproof.checking.report.commands.replay import replay_text
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
 from raftproof.common.verdict import Conclusion

@@ -13,8 +13,8 @@ from raftproof.checking.raft.rules import code_of, variant_name, variant_named, 
 from raftproof.checking.raft.selection import select_properties
 from raftproof.checking.raft.simulation import SHARES, WalkRecorder, budgets
 from raftproof.checking.raft.walks import RaftWalks
-from raftproof.checking.report.model_check import model_report
-from raftproof.checking.report.raft_check import ReportOptions, result_report
+from raftproof.checking.report.commands.model_check import model_report
+from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.cli import options as o
 from raftproof.cli.check.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.exits import exit_code

@@ -8,7 +8,7 @@ from itertools import cycle
 from raftproof.checking.engine import Result
 from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.results import without_difference_property
-from raftproof.checking.report.suite import exploration_line
+from raftproof.checking.report.commands.suite import exploration_line
 from raftproof.cli.progress import PLAIN_INTERVAL_SECONDS
 from raftproof.cli.terminal import unescaped
 from raftproof.common.report.wrapping import text_columns, wrapped

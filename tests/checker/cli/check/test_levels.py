@@ -14,7 +14,7 @@ from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.check.route import LevelResult, RaftCheck, plan_levels, result_without_statistics
-from raftproof.checking.report.levels import level_words
+from raftproof.checking.report.commands.levels import level_words
 from raftproof.common.budget import INTERRUPTED, SEARCH_CLOCK
 from raftproof.common.tasks import Tasks, WorkerLostError
 from tests.checker.cli.check.test_deviations import answer

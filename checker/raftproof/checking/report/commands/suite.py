@@ -12,8 +12,8 @@ from raftproof.checking.raft.liveness.survey import SurveyCounts
 from raftproof.checking.raft.rules import describe_variant
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
+from raftproof.checking.report.commands.raft_check import recovery_summary
 from raftproof.checking.report.document import result_document
-from raftproof.checking.report.raft_check import recovery_summary
 from raftproof.checking.report.text import row, row_prefix
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.common.verdict import POSITIVE

@@ -12,9 +12,9 @@ from raftproof.checking.engine.semantics import execute_inputs, execute_start, e
 from raftproof.checking.explorer.system_explorer import Explorer, first_steps_of
 from raftproof.checking.raft.coverage.source import new_measurement, reports_of_functions
 from raftproof.checking.report import result_document
+from raftproof.checking.report.commands.raft_check import ResultReport, file_stem, not_covered_lines, save_pictures
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.document import counterexample_document
-from raftproof.checking.report.raft_check import ResultReport, file_stem, not_covered_lines, save_pictures
 from raftproof.checking.report.raft_narrator import narrator_for
 from raftproof.checking.report.text import result_rows, row, verdict_text
 from raftproof.common.wording import counted
