@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from raftproof.common.errors import ModelError
 from raftproof.judging.history import UNKNOWN, ClientCall, KeyValue, Model, Operation, Register
+from raftproof.judging.history.key_groups import parts_of
 from raftproof.judging.history.models.base import LINEARIZABLE
-from raftproof.judging.history.parts import parts_of
 from raftproof.judging.history.values import distinct, to_hashable
 from raftproof.model.equality import is_identical, require_identical
 from raftproof.model.process import Deliver, Send, Step, Value

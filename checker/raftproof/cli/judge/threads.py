@@ -24,7 +24,7 @@ from raftproof.judging.threads.api import Builder, Progress, judge_program, repl
 from raftproof.judging.threads.generator import INGREDIENTS
 from raftproof.judging.threads.lab import build_lab
 from raftproof.judging.threads.lab.api import faults_beyond
-from raftproof.judging.threads.lab.course import run_course_tests
+from raftproof.judging.threads.lab.course_tests import run_course_tests
 from raftproof.judging.threads.program import build_simulation
 
 COURSE = o.OptionGroup("The course's own tests instead of the suite")

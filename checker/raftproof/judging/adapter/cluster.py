@@ -38,8 +38,8 @@ from raftproof.judging.adapter.protocol import (
 )
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judging.judgement import Deviation, Violation
-from raftproof.judging.trace.confirmations import ReadConfirmations
-from raftproof.judging.trace.safety import SafetyValidator
+from raftproof.judging.trace.read_quorums import ReadConfirmations
+from raftproof.judging.trace.safety_validator import SafetyValidator
 from raftproof.judging.trace.validator import TraceValidator
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, NoResponseError
 from raftproof.oracle.steps import (

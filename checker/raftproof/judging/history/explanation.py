@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 
 from raftproof.common.budget import Budget
 from raftproof.judging.history.events import ClientCall, cut
+from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import (
     Effect,
     LinearizationSearch,
@@ -17,7 +18,6 @@ from raftproof.judging.history.linearizability import (
     SearchResult,
     search,
 )
-from raftproof.judging.history.parts import HistoryPart
 
 MAX_TRIAL_STEPS = 1 << 15
 """Limit for the search of one set of outcomes."""

@@ -20,7 +20,6 @@ from raftproof.common.budget import Budget, Limit, LimitError, LimitKind, Search
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.lines import Record
 from raftproof.judging.history.catalogue import resolve_names
-from raftproof.judging.history.details import anomaly_violation, details, reached_limits, search_violation
 from raftproof.judging.history.events import (
     UNKNOWN,
     ClientEvent,
@@ -30,13 +29,14 @@ from raftproof.judging.history.events import (
 )
 from raftproof.judging.history.explanation import LimitedSearcher, first_impossible
 from raftproof.judging.history.gaps import DOUBT_NAMES, find_gaps
-from raftproof.judging.history.initial_values import initial_value_advice
+from raftproof.judging.history.initial_value_advice import initial_value_advice
+from raftproof.judging.history.key_groups import HistoryPart, parts_of
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.judging.history.loading import load
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model, StepCounter
 from raftproof.judging.history.models.etcd import Etcd
-from raftproof.judging.history.parts import HistoryPart, parts_of
+from raftproof.judging.history.report_text import anomaly_violation, details, reached_limits, search_violation
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.sequential import SequentialSearch
 from raftproof.judging.history.shrinking import explain

@@ -39,7 +39,7 @@ from raftproof.judging.history.formats.jepsen import quoted
 from raftproof.judging.history.formats.json_lines import READS
 from raftproof.judging.history.models.base import Model, SingleValueModel
 from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
-from raftproof.judging.history.models.workloads.common import answered
+from raftproof.judging.history.models.workloads.base import answered
 from raftproof.judging.history.refusals import Refusal, refusal_of
 from raftproof.judging.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 

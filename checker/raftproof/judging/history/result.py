@@ -13,10 +13,10 @@ from raftproof.judging.history.explanation import (
     HistoryExplanation,
 )
 from raftproof.judging.history.gaps import hardly_succeeded
+from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import SearchResult
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import LINEARIZABLE, Model
-from raftproof.judging.history.parts import HistoryPart
 from raftproof.judging.judgement import Doubt, Judgement, Violation
 
 

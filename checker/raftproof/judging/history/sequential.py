@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import ClientCall
+from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import IMPOSSIBLE, INITIAL_STATE, ModelSteps
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import StepCounter
-from raftproof.judging.history.parts import HistoryPart
 
 PROCESSES_PER_STEP = 16
 """A configuration counts once more for this many processes and parts, because it is that much larger."""

@@ -31,7 +31,7 @@ from raftproof.judging.report.duties import duty_details, duty_sections, duty_su
 from raftproof.judging.report.known import difference_from_entries, entry_details, entry_tests, known_sections
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
-from raftproof.judging.trace.details import beyond_queue_model_text, queue_model_rows
+from raftproof.judging.trace.statistics import beyond_queue_model_text, queue_model_rows
 from raftspec import properties
 
 MAX_SHOWN_KINDS = 4

@@ -15,7 +15,7 @@ from raftproof.judging.report.content import (
     not_covered_summary,
     shown_findings,
 )
-from raftproof.judging.threads.lab.course import CourseFailure, CourseJudgement, CourseRun
+from raftproof.judging.threads.lab.course_tests import CourseFailure, CourseJudgement, CourseRun
 from raftproof.judging.threads.schedules import SECOND
 
 MAX_SHOWN_SEEDS = 8

@@ -18,7 +18,7 @@ from raftproof.judging.report.content import ReportRow, ShownFinding, ShownRepro
 from raftproof.judging.report.documents import reproduction_document
 from raftproof.judging.report.judgements import hanging_lines
 from raftproof.judging.report.text import BRIEF_STEPS, finding_lines
-from raftproof.judging.trace.monitor import HARMLESS
+from raftproof.judging.trace.server_validator import HARMLESS
 
 EQUAL_HASHES = "states with equal hashes behave alike"
 

@@ -16,12 +16,12 @@ from raftproof.judging.judgement import Violation
 from raftproof.judging.threads.diagnosis.causes import find_cause
 from raftproof.judging.threads.diagnosis.evidence import RunEvidence
 from raftproof.judging.threads.events import RunEvent
-from raftproof.judging.threads.moments import MomentBuilder, ObservedState, ServerMoment
 from raftproof.judging.threads.monitor import RunViolation, violations_in
 from raftproof.judging.threads.program import Program, SimulatedRun
 from raftproof.judging.threads.schedules import MILLISECOND, RECOVERY_TIME, FaultSchedule
+from raftproof.judging.threads.server_steps import MomentBuilder, ObservedState, ServerMoment
 from raftproof.judging.threads.shrinking import FaultShrinker
-from raftproof.judging.threads.timeline import OF_THE_NETWORK, shown_moments
+from raftproof.judging.threads.step_selection import OF_THE_NETWORK, shown_moments
 
 FORMAT = FileKind.THREADS_SCHEDULE.format
 

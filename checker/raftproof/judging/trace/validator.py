@@ -22,17 +22,17 @@ from raftproof.common.lines import Lines
 from raftproof.common.saved_files import FileKind, parse_signature
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, Doubt, Violation
-from raftproof.judging.trace.confirmations import ReadConfirmations
-from raftproof.judging.trace.details import TraceDetails
+from raftproof.judging.trace.deviations import ObservedStep
 from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
 from raftproof.judging.trace.guards import Guard, allowed_guards, guard_of
-from raftproof.judging.trace.members import last_change_of_voters
+from raftproof.judging.trace.late_messages import find_unsent, is_timely
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
-from raftproof.judging.trace.observed import ObservedStep
-from raftproof.judging.trace.past import find_unsent, is_timely
+from raftproof.judging.trace.pending_writes import DiskPromises, own_count
 from raftproof.judging.trace.properties import SafetyMonitorState, Vote
-from raftproof.judging.trace.safety import SafetyValidator, described, without_id
-from raftproof.judging.trace.writes import DiskPromises, own_count
+from raftproof.judging.trace.read_quorums import ReadConfirmations
+from raftproof.judging.trace.safety_validator import SafetyValidator, described, without_id
+from raftproof.judging.trace.statistics import TraceDetails
+from raftproof.judging.trace.voters import last_change_of_voters
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation

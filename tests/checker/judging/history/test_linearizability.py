@@ -6,8 +6,8 @@ import pytest
 
 from raftproof.common.budget import Budget, SearchLimits
 from raftproof.judging.history import ClientCall, ClientEvent, KeyValue, Register
+from raftproof.judging.history.key_groups import parts_of
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
-from raftproof.judging.history.parts import parts_of
 from tests.checker.judging.history.simulated import calls_of
 
 NO_LIMIT = Budget(SearchLimits(), None)

@@ -10,7 +10,7 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds
 from raftproof.judging.adapter import ScriptedCluster, check_adapter
 from raftproof.judging.adapter.reference import ReferenceServer
-from raftproof.judging.trace.observed import is_partly_stored
+from raftproof.judging.trace.deviations import is_partly_stored
 from raftproof.kit import Cluster
 from raftproof.oracle.actions import Append
 from raftproof.oracle.log import SpecLog

@@ -26,7 +26,7 @@ from raftproof.judging.adapter.model_checking.library_states import (
 )
 from raftproof.judging.adapter.model_checking.reported_state import ReportedView
 from raftproof.judging.adapter.protocol import AdapterError, ClusterEvent, EventKind, Membership
-from raftproof.judging.trace.monitor import MonitorState, ServerValidator
+from raftproof.judging.trace.server_validator import MonitorState, ServerValidator
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation

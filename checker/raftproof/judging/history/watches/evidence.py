@@ -15,8 +15,8 @@ from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory,
 from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.models.etcd.facts import does_write
 from raftproof.judging.history.models.etcd.messages import FIRST_REVISION, LeasedPut
+from raftproof.judging.history.models.etcd.record_spans import Timelines
 from raftproof.judging.history.models.etcd.store import EtcdExecution
-from raftproof.judging.history.models.etcd.timelines import Timelines
 from raftproof.judging.history.values import ResultAtRevision, to_hashable
 from raftproof.judging.history.watch_streams import PreviousValue, RecordedWatch, WatchDelivery, WatchEvent
 from raftproof.judging.history.watches.guarantees import ChangeLog, StoreChange, WatchViolation, last_delivery

@@ -10,15 +10,15 @@ from dataclasses import replace
 from typing import Any
 
 from raftproof.common.wording import counted
-from raftproof.judging.history.details import anomaly_violation, reached_limits
 from raftproof.judging.history.events import ClientCall, Operation
+from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import SearchResult
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import LINEARIZABLE, Model
 from raftproof.judging.history.models.etcd.anomalies import first_anomaly
 from raftproof.judging.history.models.etcd.model import Etcd, EtcdGuide
 from raftproof.judging.history.models.etcd.store import EtcdExecution
-from raftproof.judging.history.parts import HistoryPart
+from raftproof.judging.history.report_text import anomaly_violation, reached_limits
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.watch_streams import WatchDelivery
 from raftproof.judging.history.watches.evidence import WatchEvidence, changes_of

@@ -6,9 +6,9 @@ from string import ascii_lowercase, ascii_uppercase
 
 from raftproof.common.wording import counted
 from raftproof.judging.history import ClientCall, HistoryJudgement
-from raftproof.judging.history.details import NOT_MINIMAL
 from raftproof.judging.history.explanation import HistoryExplanation
 from raftproof.judging.history.models.anomaly import Anomaly, Precedence
+from raftproof.judging.history.report_text import NOT_MINIMAL
 
 MAX_DRAWN = 150
 """Operations in a picture without a contradiction. It shows the first ones, and is as wide as they need."""

@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
 from raftproof.judging.history import ClientCall
-from raftproof.judging.history.details import call_line
 from raftproof.judging.history.events import process_text
+from raftproof.judging.history.report_text import call_line
 from raftproof.judging.report.history_picture.content import PictureContent
 from raftproof.judging.report.history_picture.layout import (
     AXIS_LEFT,

@@ -13,7 +13,7 @@ from raftproof.judging.adapter.descriptions import describe_result
 from raftproof.judging.adapter.model_checking.library_states import ReportedSteps
 from raftproof.judging.adapter.model_checking.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
 from raftproof.judging.adapter.model_checking.system import node_of
-from raftproof.judging.trace.monitor import ServerValidator
+from raftproof.judging.trace.server_validator import ServerValidator
 from raftproof.model import Deliver, Property, Send
 from raftproof.narration.records import NarratedStep, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.narration.sentences import add_sentence, message_text

@@ -9,10 +9,10 @@ from raftproof.common.wording import counted, listed
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, add_violation
 from raftproof.judging.threads.diagnosis.causes import STATE_MACHINE_RULES
 from raftproof.judging.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
-from raftproof.judging.threads.moments import ObservedState, ServerMoment, request_of, traced
 from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import MILLISECOND, SECOND
-from raftproof.judging.threads.timeline import OF_THE_NETWORK
+from raftproof.judging.threads.server_steps import ObservedState, ServerMoment, request_of, traced
+from raftproof.judging.threads.step_selection import OF_THE_NETWORK
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.narration.sentences import add_sentence, entries_text, message_text
 from raftproof.oracle import steps as trace

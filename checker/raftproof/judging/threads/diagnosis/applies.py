@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import RunEvent, server_name
-from raftproof.judging.threads.moments import ServerMoment, is_snapshot
+from raftproof.judging.threads.server_steps import ServerMoment, is_snapshot
 from raftproof.oracle import steps as trace
 
 DELIVERIES = ("apply", "restore")

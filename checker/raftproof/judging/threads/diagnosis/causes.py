@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterator
 
 from raftproof.judging.threads.diagnosis import applies, commits, elections
+from raftproof.judging.threads.diagnosis.deviations import relevant_deviations
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
-from raftproof.judging.threads.diagnosis.specification import relevant_deviations
 from raftspec import properties
 
 Diagnosis = Callable[[RunEvidence], Iterator[RunCause]]

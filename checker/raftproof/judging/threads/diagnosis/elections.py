@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name
-from raftproof.judging.threads.moments import ServerMoment
+from raftproof.judging.threads.server_steps import ServerMoment
 from raftproof.oracle import steps as trace
 
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.threads.events import RunEvent
-from raftproof.judging.threads.moments import ServerMoment
 from raftproof.judging.threads.monitor import RunViolation
+from raftproof.judging.threads.server_steps import ServerMoment
 
 
 class RunCause(NamedTuple):

@@ -6,7 +6,7 @@
 """
 
 from raftproof.judging.threads.lab.api import judge_lab, replay_lab
-from raftproof.judging.threads.lab.course import CourseJudgement, run_course_tests
-from raftproof.judging.threads.lab.folder import build_lab
+from raftproof.judging.threads.lab.course_tests import CourseJudgement, run_course_tests
+from raftproof.judging.threads.lab.solution import build_lab
 
 __all__ = ["CourseJudgement", "build_lab", "judge_lab", "replay_lab", "run_course_tests"]

@@ -7,7 +7,7 @@ from pathlib import Path
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.errors import unknown_name
 from raftproof.judging.threads.api import Progress, judge_program, replay_program
-from raftproof.judging.threads.lab.folder import build_lab
+from raftproof.judging.threads.lab.solution import build_lab
 from raftproof.judging.threads.verdict import ThreadsJudgement
 
 WITHOUT_BY_PART = {"A": ["writes", "crashes", "snapshots"], "B": ["crashes", "snapshots"], "C": ["snapshots"], "D": []}

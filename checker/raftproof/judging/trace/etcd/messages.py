@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from raftproof.common.wording import counted
 from raftproof.judging.trace.etcd.events import NO_VOTE, EtcdMessage
-from raftproof.judging.trace.etcd.node import PendingMessage
+from raftproof.judging.trace.etcd.possible_states import PendingMessage
 from raftproof.oracle.actions import Append, Fact, StepViolation
 from raftproof.oracle.sequence import ActionSequence
 

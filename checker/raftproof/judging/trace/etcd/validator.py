@@ -2,7 +2,7 @@
 
 These traces omit some state, which is inferred: the terms of entries from the leaders that append them, the contents of
 messages from the sender's log, the durable state from the restart after a crash. While several states are possible, all
-are kept until an event excludes them: see `raftproof.judging.trace.etcd.node`.
+are kept until an event excludes them: see `raftproof.judging.trace.etcd.possible_states`.
 
 Each kind of event has a handler, which returns the alternatives of the server after the event, or raises StepViolation
 if none is left. Unlike our own format, an event does not show the whole state, so validation cannot continue from it:
@@ -19,7 +19,6 @@ from msgspec.structs import replace
 from raftproof.common.lines import Lines
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, Doubt, Violation
-from raftproof.judging.trace.details import EtcdTraceDetails
 from raftproof.judging.trace.etcd.events import (
     APPLY_CHANGE,
     BECOME_FOLLOWER,
@@ -33,7 +32,7 @@ from raftproof.judging.trace.etcd.events import (
 )
 from raftproof.judging.trace.etcd.membership import Configurations, leads_to
 from raftproof.judging.trace.etcd.messages import ANSWERED_BY, require_fields, respond, send_request
-from raftproof.judging.trace.etcd.node import (
+from raftproof.judging.trace.etcd.possible_states import (
     LOADING,
     Alternative,
     EtcdServer,
@@ -47,6 +46,7 @@ from raftproof.judging.trace.etcd.node import (
 from raftproof.judging.trace.etcd.snapshots import INITIAL_TERM, ApplicationSnapshots, without_snapshot
 from raftproof.judging.trace.network import NETWORKS
 from raftproof.judging.trace.properties import SafetyProperties
+from raftproof.judging.trace.statistics import EtcdTraceDetails
 from raftproof.model import Network
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.judging.threads.lab.folder import find_lab
+from raftproof.judging.threads.lab.solution import find_lab
 from tests.checker.judging.threads.lab.bugs import LAB
 
 

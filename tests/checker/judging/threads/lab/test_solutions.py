@@ -14,7 +14,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import write_schedu
 from raftproof.judging.threads.generator import INGREDIENTS, schedule_for
 from raftproof.judging.threads.lab import build_lab, judge_lab
 from raftproof.judging.threads.lab.api import replay_lab
-from raftproof.judging.threads.lab.course import run_course_tests
+from raftproof.judging.threads.lab.course_tests import run_course_tests
 from raftproof.judging.threads.reproductions import RunReproduction, detailed_run
 from raftproof.judging.threads.suite import SHORT_TIMELINE
 from raftproof.judging.threads.verdict import ThreadsJudgement

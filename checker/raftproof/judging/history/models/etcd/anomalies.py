@@ -13,7 +13,7 @@ from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.etcd.facts import Answered, PartialRecord
 from raftproof.judging.history.models.etcd.messages import NUMBERS, SIGNS, Comparison
-from raftproof.judging.history.models.etcd.timelines import RecordSpan, Timelines
+from raftproof.judging.history.models.etcd.record_spans import RecordSpan, Timelines
 from raftproof.judging.history.values import text_of
 
 

@@ -8,8 +8,8 @@ from typing import Any
 from raftproof.judging.history.events import ClientCall, Operation
 from raftproof.judging.history.models.etcd.facts import PartialRecord, are_compatible
 from raftproof.judging.history.models.etcd.messages import EtcdRecord
+from raftproof.judging.history.models.etcd.record_spans import Timelines
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
-from raftproof.judging.history.models.etcd.timelines import Timelines
 
 Urgency = tuple[int, float]
 """One of the following, and the last revision at which the write can happen. The least is tried first."""

@@ -39,8 +39,8 @@ from raftproof.judging.history.models.etcd.messages import (
     request_of,
     require_own_fields,
 )
+from raftproof.judging.history.models.etcd.record_spans import Timelines
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
-from raftproof.judging.history.models.etcd.timelines import Timelines
 from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import ResultAtRevision, text_of, to_hashable
 from raftspec import keyvalue as spec

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from raftproof.judging.history.events import UNKNOWN, ClientHistory, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import INVARIANTS, Model, State, StepCounter, require
-from raftproof.judging.history.models.workloads.common import (
+from raftproof.judging.history.models.workloads.base import (
     Workload,
     answered,
 )

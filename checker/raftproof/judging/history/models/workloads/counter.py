@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from raftproof.judging.history.events import UNKNOWN, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import FINAL_READS, Model, StepCounter, require
-from raftproof.judging.history.models.workloads.common import Workload, answered, in_order_of_events
+from raftproof.judging.history.models.workloads.base import Workload, answered, in_order_of_events
 
 FREE_INTERVALS = 100
 """Intervals of sums that do not count for the limit of a search: it stops exponential work, not long histories."""

@@ -13,7 +13,7 @@ from typing import Any
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, Model, State, StepCounter, require
-from raftproof.judging.history.models.workloads.common import (
+from raftproof.judging.history.models.workloads.base import (
     Workload,
     answered,
     by_key,

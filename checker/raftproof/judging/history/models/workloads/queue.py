@@ -29,7 +29,7 @@ from raftproof.judging.history.models.base import (
     StepCounter,
     require,
 )
-from raftproof.judging.history.models.workloads.common import (
+from raftproof.judging.history.models.workloads.base import (
     Workload,
     answered,
     by_key,

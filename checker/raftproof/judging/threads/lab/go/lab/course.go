@@ -15,7 +15,7 @@ const (
 	maxTestPoints = 20_000_000
 )
 
-// RunCourseTest runs one of the course's own tests, with the course's network, in virtual time. ../../course.py names
+// RunCourseTest runs one of the course's own tests, with the course's network, in virtual time. ../../course_tests.py names
 // the test and the seed, and reads the last line.
 func RunCourseTest(t *testing.T, tests map[string]func(*testing.T)) {
 	seed, _ := strconv.ParseUint(os.Getenv("RAFTPROOF_SEED"), 10, 64)

@@ -17,7 +17,7 @@ import (
 	"raftproof/simulation"
 )
 
-// A Solution is described by the test that ../../folder.py generates.
+// A Solution is described by the test that ../../solution.py generates.
 type Solution struct {
 	Make any
 	Root string // the folder of the whole course

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from raftproof.judging.trace.guards import GUARDS, UNCONFIRMED_READ
-from raftproof.judging.trace.members import configurations_from
+from raftproof.judging.trace.voters import configurations_from
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.server import SpecServer

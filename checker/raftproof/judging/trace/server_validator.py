@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.judging.trace.guards import GUARDS
-from raftproof.judging.trace.past import NO_PAST, ServerPast
+from raftproof.judging.trace.late_messages import NO_PAST, ServerPast
 from raftproof.judging.trace.properties import SafetyMonitorState, SafetyProperties
 from raftproof.judging.trace.validator import TraceValidator
 from raftproof.oracle import steps as msg

@@ -24,7 +24,7 @@ from raftproof.judging.judgement import Violation
 from raftproof.judging.threads.api import Progress, built, require_valid_suite
 from raftproof.judging.threads.goruntime.overlay import Overlay
 from raftproof.judging.threads.goruntime.process import run_program
-from raftproof.judging.threads.lab.folder import SOURCES, LabFolder, find_lab, lab_overlay, source_of
+from raftproof.judging.threads.lab.solution import SOURCES, LabFolder, find_lab, lab_overlay, source_of
 from raftproof.judging.threads.program import (
     MAX_OUTPUT_BYTES,
     WORK_AT_A_LIMIT,

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from raftproof.judging.trace.guards import UNCHANGED
-from raftproof.judging.trace.members import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
-from raftproof.judging.trace.safety import require_known
+from raftproof.judging.trace.safety_validator import require_known
+from raftproof.judging.trace.voters import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
 from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
 from raftproof.oracle.inference import (
     FROM_LEADER,

@@ -6,9 +6,9 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from raftproof.common.budget import Budget
 from raftproof.judging.history.events import UNKNOWN, ClientCall
 from raftproof.judging.history.explanation import HistoryExplanation, LimitedSearcher
+from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import ModelSteps, search, search_all
 from raftproof.judging.history.models.base import Model, SingleValueModel
-from raftproof.judging.history.parts import HistoryPart
 from raftproof.judging.history.shrinking import HistoryShrinker, numbers_of
 from raftproof.judging.history.values import distinct
 

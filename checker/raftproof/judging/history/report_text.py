@@ -11,9 +11,9 @@ from raftproof.judging.history.events import (
 from raftproof.judging.history.explanation import (
     HistoryExplanation,
 )
+from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, Model, SingleValueModel
-from raftproof.judging.history.parts import HistoryPart
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.values import distinct, short_text, text_of
 from raftproof.judging.judgement import Details, Violation, titled

@@ -3,7 +3,7 @@
 import pytest
 
 from raftproof.judging.threads.events import RecordedMessage, RecordedState, RunEvent
-from raftproof.judging.threads.moments import MomentBuilder
+from raftproof.judging.threads.server_steps import MomentBuilder
 
 ELECTION = [
     RunEvent("start"),

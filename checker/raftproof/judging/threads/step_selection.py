@@ -5,8 +5,8 @@ from dataclasses import replace
 from itertools import groupby
 
 from raftproof.judging.threads.events import server_name
-from raftproof.judging.threads.moments import ServerMoment, is_snapshot
 from raftproof.judging.threads.monitor import DEADLOCK, NO_LEADER, RunViolation
+from raftproof.judging.threads.server_steps import ServerMoment, is_snapshot
 from raftproof.oracle import steps as trace
 from raftproof.oracle.inference import is_refusal
 from raftspec import properties

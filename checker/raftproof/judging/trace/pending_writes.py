@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted
 from raftproof.judging.trace.guards import PENDING_WRITES
-from raftproof.judging.trace.past import MAX_STATES_WHILE_WRITING, PastState, ServerPast
+from raftproof.judging.trace.late_messages import MAX_STATES_WHILE_WRITING, PastState, ServerPast
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import MalformedStepError

@@ -9,7 +9,7 @@ from raftproof.judging.findings.proof_layers import LAYER_OF_PROPERTY, ProofLaye
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name
-from raftproof.judging.threads.moments import ServerMoment
+from raftproof.judging.threads.server_steps import ServerMoment
 from raftproof.judging.trace.validator import TraceValidator
 from raftproof.oracle import steps as trace
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, Violation
+from raftproof.judging.trace.late_messages import ServerPast, may_be_undone, undo_step
+from raftproof.judging.trace.linearizable_reads import LinearizableReads
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
-from raftproof.judging.trace.past import ServerPast, may_be_undone, undo_step
 from raftproof.judging.trace.properties import SafetyProperties, check_installed
-from raftproof.judging.trace.reads import LinearizableReads
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import Append, StepViolation
