@@ -23,7 +23,6 @@ from raftproof.checking.report.fault_tolerance.failure_table import document_of 
 from raftproof.checking.report.fault_tolerance.lasting_fault import FaultAnswer, answer_document
 from raftproof.cli.catalogue import COMMANDS
 from raftproof.cli.exits import exit_code
-from raftproof.cli.prove.report import Reporter
 from raftproof.common.budget import INTERRUPTED
 from raftproof.common.report.junit import junit_outcome
 from raftproof.common.verdict import NEGATIVE, POSITIVE, BaseResult, Conclusion, Verdict
@@ -56,6 +55,7 @@ from raftproof.proving.code.theorems import CodeOutcome
 from raftproof.proving.quorum.domains import Loss
 from raftproof.proving.quorum.smallest import Placement
 from raftproof.proving.report.quorums import deployment_report, plan_report, rule_report, smallest_report
+from raftproof.proving.report.stages import Reporter
 from raftproof.proving.results import ClusterCondition
 from raftproof.proving.safety.induction import SafetyProof
 from raftproof.proving.stages import ProofRun, ProofStage

@@ -10,7 +10,8 @@ from typing import Annotated, NamedTuple
 import typer
 
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.rules import code_of, variant_name, variant_named
+from raftproof.checking.raft.rules import code_of, variant_name, variant_named, variant_options
+from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
@@ -19,8 +20,6 @@ from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.names import name_list, resolve_name
 from raftproof.cli.prove.ordering import find_suspects
-from raftproof.cli.prove.properties import PropertyReporter
-from raftproof.cli.prove.report import Reporter
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable
 from raftproof.common.tasks import Tasks, tasks_on
@@ -29,6 +28,8 @@ from raftproof.proving.code.quorums import with_quorum_rules
 from raftproof.proving.custom_quorums import names_servers
 from raftproof.proving.plan import SUBJECTS, plan_property, plan_subject, provable_names
 from raftproof.proving.report.document import ProofReport
+from raftproof.proving.report.properties import PropertyReporter
+from raftproof.proving.report.stages import Reporter
 from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE
 from raftproof.proving.stages import (
     ProofRun,
@@ -181,10 +182,12 @@ def prove(
         stored = None if cold else certificate or BUILT_IN_CERTIFICATE
         prove_overlap = quorums.prove_overlap if quorums.are_given else None
         stages = plan_subject(subject, prove_overlap, stored, write_certificate, rules_stage)
-        reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), verbose)
+        reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), verbose, variant_options(variant))
     else:
         planned = plan_property(subject, cold, variant is not None, rules_stage)
-        reporter = PropertyReporter(ProofRun(subject, planned.stages, variant), verbose, planned)
+        is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
+        run = ProofRun(subject, planned.stages, variant)
+        reporter = PropertyReporter(run, verbose, variant_options(variant), planned, is_checkable)
 
     report = prove_and_export(partial(run_on_workers, reporter, workers, ray, json), smtlib)
     code = exit_code(report.conclusion)

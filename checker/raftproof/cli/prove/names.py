@@ -1,12 +1,12 @@
 """The names that `raftproof prove` accepts: every subject, theorem and lemma that a proof prints."""
 
 from raftproof.checking.raft.suite import SUITE
-from raftproof.cli.prove.report import MAIN_THEOREMS
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, find_name, slug_of
 from raftproof.proving.code import theorems as code
 from raftproof.proving.plan import QUORUM_OVERLAP, QUORUM_PROPERTIES, SUBJECTS, provable_names
+from raftproof.proving.report.stages import MAIN_THEOREMS
 from raftproof.proving.report.theorems import INDENT
 from raftproof.proving.safety import induction
 from raftspec.proof import RAFT

@@ -245,7 +245,7 @@ def prove_quorum(
 def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> ProofReport:
     """Answer the question on the command line. Both mappings contain only the given options. Raises UsageError."""
     if not (rules or options):
-        from raftproof.cli.prove.report import (
+        from raftproof.proving.report.stages import (
             theorems_report,
         )  # it loads all provers, which other questions do not need
 

@@ -1,9 +1,8 @@
 """`raftproof prove PROPERTY`: the statement of one property, the lemmas that it rests on, and the verdict."""
 
+from collections.abc import Sequence
 from typing import Any
 
-from raftproof.checking.raft.suite import SUITE
-from raftproof.cli.prove.report import Reporter
 from raftproof.common.report.wrapping import SCREEN_LINES, wrapped
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted, slug_of
@@ -11,6 +10,7 @@ from raftproof.proving.code.theorems import theorem_phrase
 from raftproof.proving.plan import FAULT_TOLERANCE, INTERMEDIATE_STEP, QUORUM_OVERLAP, QUORUM_PROPERTIES, NamedProperty
 from raftproof.proving.report.assumptions import CRASH_FAULTS, DISKS, LIVENESS_SUMMARY, scope_lines
 from raftproof.proving.report.document import SYMBOLS
+from raftproof.proving.report.stages import Reporter
 from raftproof.proving.report.theorems import INDENT
 from raftproof.proving.results import describe_missing_proofs
 from raftproof.proving.stages import ProofRun, ProofStage
@@ -28,9 +28,13 @@ BEYOND_QUORUM_SIZES = (
 class PropertyReporter(Reporter):
     """Describes a run that proves one property."""
 
-    def __init__(self, run: ProofRun, verbose: bool, planned: NamedProperty) -> None:
-        super().__init__(run, verbose)
+    def __init__(
+        self, run: ProofRun, verbose: bool, rule_options: Sequence[str], planned: NamedProperty, is_checkable: bool
+    ) -> None:
+        super().__init__(run, verbose, rule_options)
         self._property = planned
+        self._is_checkable = is_checkable
+        """Whether the default suite of `raftproof check` has this property too."""
         self._own_stages = [stage for stage in run.stages if stage.subject != "code"]
 
     @property
@@ -105,8 +109,7 @@ class PropertyReporter(Reporter):
 
     def check_options(self) -> list[str]:
         name = self._property.name
-        is_checked = any(name in exploration.properties for exploration in SUITE)
-        return [*super().check_options(), *(["--property", slug_of(name)] if is_checked else [])]
+        return [*super().check_options(), *(["--property", slug_of(name)] if self._is_checkable else [])]
 
     def verdict_text(self) -> str:
         name = self._property.name

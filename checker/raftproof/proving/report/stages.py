@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
-from raftproof.checking.raft.rules import variant_options
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted
@@ -59,9 +58,11 @@ def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose
 class Reporter:
     """Describes a run: its opening, each finished theorem, each finished stage, and its ending."""
 
-    def __init__(self, run: ProofRun, verbose: bool) -> None:
+    def __init__(self, run: ProofRun, verbose: bool, rule_options: Sequence[str] = ()) -> None:
         self.run = run
         self.verbose = verbose
+        self.rule_options = rule_options
+        """The options that choose the changed rules, for the commands that the report suggests."""
 
     @property
     def conclusion(self) -> Conclusion:
@@ -75,7 +76,7 @@ class Reporter:
     def premise(self) -> str:
         """The assumption that links this run to the other proofs."""
         if self.run.variant and "liveness" in self.subjects and "code" not in self.subjects:
-            command = shlex.join(["raftproof", "prove", "code", *variant_options(self.run.variant)])
+            command = shlex.join(["raftproof", "prove", "code", *self.rule_options])
             return f"the rules refine the specification (to check this, run {command})"
         return PREMISES.get(self.run.subject, CRASH_FAULTS)
 
@@ -142,7 +143,7 @@ class Reporter:
 
     def check_options(self) -> list[str]:
         """Return the options with which `raftproof check` searches for the bug behind a counterexample."""
-        return variant_options(self.run.variant)
+        return list(self.rule_options)
 
     def verdict_text(self) -> str:
         if self.verdict == "inconclusive":
