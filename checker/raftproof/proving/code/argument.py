@@ -15,7 +15,7 @@ import z3
 from raftimpl.core import types as core
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import RECEIVED, SENDER, any_message, any_state
-from raftproof.proving.code.own_classes import MESSAGES
+from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.relation import (
     Conditions,
     carried_fields,

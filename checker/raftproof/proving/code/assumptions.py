@@ -10,7 +10,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.proving.code import lemmas
-from raftproof.proving.code.own_options import Construction, OwnOption
+from raftproof.proving.code.custom_options import Construction, OwnOption
 from raftproof.proving.code.relation import (
     APPENDS,
     carried_fields,

@@ -30,9 +30,9 @@ from raftproof.proving.code.contract import SymbolicCall, require_contract
 from raftproof.proving.code.explanation import StepExplanation, answer_read, confirm_read
 from raftproof.proving.code.lemmas import EXTENDED, OF_TERMS
 from raftproof.proving.code.outputs import each_item, of_class, sent
-from raftproof.proving.code.own_classes import MESSAGES, own_classes
-from raftproof.proving.code.own_fields import OwnFields, has_negative_number, number_limits
-from raftproof.proving.code.own_options import OwnOption
+from raftproof.proving.code.custom_classes import MESSAGES, own_classes
+from raftproof.proving.code.custom_fields import OwnFields, has_negative_number, number_limits
+from raftproof.proving.code.custom_options import OwnOption
 from raftproof.proving.code.relation import (
     APPENDS,
     carried_fields,

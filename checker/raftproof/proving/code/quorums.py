@@ -12,7 +12,7 @@ from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftproof.common.errors import UsageError
-from raftproof.proving.code.own_classes import trial_options
+from raftproof.proving.code.custom_classes import trial_options
 from raftproof.proving.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
 from raftproof.proving.flexible_quorums import (
     COMMIT_RULES,

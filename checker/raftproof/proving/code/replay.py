@@ -19,8 +19,8 @@ from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
 from raftproof.proving.code.conditions import QUESTIONS, SymbolicStep
 from raftproof.proving.code.explanation import NEW_CONFIGURATION
-from raftproof.proving.code.own_classes import core_class
-from raftproof.proving.code.own_fields import core_part
+from raftproof.proving.code.custom_classes import core_class
+from raftproof.proving.code.custom_fields import core_part
 from raftproof.proving.code.relation import IS_NO_OP, has_role
 from raftproof.proving.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.proving.interpreter.conversion import lifted

@@ -18,7 +18,7 @@ from raftproof.common.verdict import Conclusion, HasVerdict, Verdict
 from raftproof.proving.code import argument, conditions
 from raftproof.proving.code.argument import ProofPart
 from raftproof.proving.code.conditions import SymbolicStep
-from raftproof.proving.code.own_fields import own_types
+from raftproof.proving.code.custom_fields import own_types
 from raftproof.proving.code.quorums import quorums_of
 from raftproof.proving.code.replay import Refutation, agrees_with_cpython, refutation
 from raftproof.proving.code.spec_state import QUORUMS

@@ -10,7 +10,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import BOOL, Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import laws
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.behaviour import (
     RunMessage,
     Server,

@@ -22,9 +22,9 @@ import z3
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import BOOL, INT, Term, all_of, as_z3, implies, negation
-from raftproof.proving.liveness import laws
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.behaviour import Server, State, Step, actor, gets, server, source, step, time
-from raftproof.proving.liveness.laws import Law
+from raftproof.proving.liveness.step_lemmas import Law
 from raftproof.proving.liveness.views import KINDS, Restart, ServerView, is_live
 
 

@@ -27,8 +27,8 @@ from raftproof.proving.code.conditions import (
 )
 from raftproof.proving.code.explanation import first_of
 from raftproof.proving.code.outputs import each_item, has_output, of_class, sent
-from raftproof.proving.code.own_classes import MESSAGES
-from raftproof.proving.code.own_fields import number_limits
+from raftproof.proving.code.custom_classes import MESSAGES
+from raftproof.proving.code.custom_fields import number_limits
 from raftproof.proving.code.relation import APPENDS, by_server, last_index
 from raftproof.proving.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
 from raftproof.proving.interpreter.conversion import arbitrary
@@ -60,7 +60,7 @@ from raftproof.proving.interpreter.values import (
     set_of,
 )
 from raftproof.proving.liveness import specification
-from raftproof.proving.liveness.laws import LAWS, Law, rounds_grow, sends_plausible_numbers
+from raftproof.proving.liveness.step_lemmas import LAWS, Law, rounds_grow, sends_plausible_numbers
 from raftproof.proving.liveness.views import (
     KINDS,
     MessageView,

@@ -10,7 +10,7 @@ from raftproof.common.arguments import checks_arguments
 from raftproof.common.tasks import Tasks
 from raftproof.proving.code.argument import ProofPart
 from raftproof.proving.code.conditions import SymbolicStep
-from raftproof.proving.code.own_classes import MESSAGES
+from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.spec_state import MAJORITIES, QUORUMS
 from raftproof.proving.code.theorems import (
     INPUTS,
@@ -36,7 +36,7 @@ from raftproof.proving.liveness.argument import (
     votes,
 )
 from raftproof.proving.liveness.assumptions import ASSUMPTIONS, TIMERS
-from raftproof.proving.liveness.laws import LAWS
+from raftproof.proving.liveness.step_lemmas import LAWS
 from raftproof.proving.liveness.logic import Instance, Lemma, RunFact, needed_for
 from raftproof.proving.liveness.views import Restart
 

@@ -18,7 +18,7 @@ import pytest
 from raftproof.judging.judgement import Judgement
 from raftproof.judging.trace.api import judge_trace
 from tests.checker.judging.trace.corruptions import KINDS, Corruption, Trace, corruptions, why_legal
-from tests.checker.judging.trace.laws import BEGINNINGS, Broken, first_broken
+from tests.checker.judging.trace.invariants import BEGINNINGS, Broken, first_broken
 from tests.checker.judging.trace.shown import Event
 from tests.conftest import ROOT, cases
 from tests.support.marks import thorough_except

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role, Send, Step
-from raftproof.proving.liveness import laws
-from raftproof.proving.liveness.laws import Law
+from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness.step_lemmas import Law
 
 STUCK: dict[type[Raft], tuple[str, Law]] = {}
 

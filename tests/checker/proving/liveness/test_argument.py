@@ -13,7 +13,7 @@ from raftproof.proving.interpreter.terms import as_z3
 from raftproof.proving.liveness import assumptions, theorems
 from raftproof.proving.liveness.argument import tolerance, votes
 from raftproof.proving.liveness.behaviour import Server, State, server
-from raftproof.proving.liveness.laws import LAWS, SAFEGUARDS
+from raftproof.proving.liveness.step_lemmas import LAWS, SAFEGUARDS
 from raftproof.proving.liveness.logic import Claim, Lemma, RunFact, fact_of, needed_for
 from raftproof.proving.liveness.theorems import CONCLUSIONS, prove_theorem
 from tests.support.marks import thorough_except

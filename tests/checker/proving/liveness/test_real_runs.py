@@ -20,7 +20,7 @@ from raftimpl.node.limits import Limits
 from raftimpl.timers import Timers, TimerState
 from raftproof.proving.liveness import assumptions
 from raftproof.proving.liveness.argument import election, invariants, leadership, requests
-from raftproof.proving.liveness.laws import LAWS
+from raftproof.proving.liveness.step_lemmas import LAWS
 from raftproof.proving.liveness.logic import RUN, RunFact, fact_of
 from raftproof.serving.torture.simulated.virtual_time import run
 from tests.checker.proving.liveness.recorded_run import DELAY, HEARTBEAT_INTERVAL, MS, RecordedRun

@@ -12,7 +12,7 @@ from raftproof.proving import CodeOptions, prove_liveness
 from raftproof.proving.code.theorems import CodeOutcome
 from raftproof.proving.code.theorems import prove_theorem as prove_safety_theorem
 from raftproof.proving.liveness import steps
-from raftproof.proving.liveness.laws import SAFEGUARDS
+from raftproof.proving.liveness.step_lemmas import SAFEGUARDS
 from raftproof.proving.liveness.theorems import prove_theorem
 from raftspec import properties
 from tests.checker.proving.liveness import stuck_rules

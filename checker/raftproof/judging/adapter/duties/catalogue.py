@@ -61,4 +61,4 @@ LAWS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
         "appends_on_request",  # libraries may append entries for reads and sessions
     ),
 }
-"""The laws in `raftproof.proving.liveness.laws` that have no corresponding duty, grouped by the reason."""
+"""The laws in `raftproof.proving.liveness.step_lemmas` that have no corresponding duty, grouped by the reason."""

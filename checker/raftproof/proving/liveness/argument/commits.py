@@ -3,7 +3,8 @@
 from functools import partial
 
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import invariants, replication
 from raftproof.proving.liveness.argument.replication import (
     LEADER,

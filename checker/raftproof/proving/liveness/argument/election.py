@@ -5,7 +5,8 @@ Only the candidate acts. It learns the terms of its voters; and if it knew them 
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import invariants, votes
 from raftproof.proving.liveness.assumptions import (
     DELAY,

@@ -4,7 +4,9 @@ from collections.abc import Callable
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import assumptions, laws, statements
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import statements
 from raftproof.proving.liveness.assumptions import (
     DELAY,
     HEARTBEAT_INTERVAL,

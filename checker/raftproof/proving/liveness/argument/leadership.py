@@ -6,7 +6,8 @@ they ignore other candidates. It leads forever, unless it is not a voter and res
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import election, invariants
 from raftproof.proving.liveness.argument.election import candidate, is_election, is_informed, victory
 from raftproof.proving.liveness.assumptions import (

@@ -9,7 +9,9 @@ from raftproof.proving.code.argument import OTHER, require_kept
 from raftproof.proving.code.spec_state import SpecState
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import assumptions, laws, statements
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import statements
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.behaviour import Server, State, Step, actor, cluster, gets, server, source, step
 from raftproof.proving.liveness.logic import Claim, Lemma, RunFact

@@ -1,7 +1,8 @@
 """The lemma that all numbers in messages stay within the limit that `message_filter` needs."""
 
 from raftimpl.core import types as core
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.behaviour import Step, gets, source, step
 from raftproof.proving.liveness.logic import Claim, Lemma

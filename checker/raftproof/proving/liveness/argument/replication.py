@@ -5,7 +5,8 @@ The delays matter only in that old messages die out. The ranking function is in 
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import invariants, stability
 from raftproof.proving.liveness.assumptions import (
     DELAY,

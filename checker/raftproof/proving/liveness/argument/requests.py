@@ -4,7 +4,8 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import commits, invariants, replication
 from raftproof.proving.liveness.argument.commits import commit_at, is_connected
 from raftproof.proving.liveness.argument.replication import LEADER, SETTLED, TERM, is_peer, leader, next_beat

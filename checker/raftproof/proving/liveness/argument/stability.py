@@ -4,7 +4,8 @@ Otherwise, each candidate would commit a new entry and resign, which would requi
 """
 
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import election, invariants, leadership, learners
 from raftproof.proving.liveness.argument.election import candidate, is_election, is_informed
 from raftproof.proving.liveness.argument.leadership import member_beyond, resignation

@@ -2,7 +2,8 @@
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions, laws
+from raftproof.proving.liveness import assumptions
+from raftproof.proving.liveness import step_lemmas as laws
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.assumptions import DELAY, arrival_of, first_step_at, is_stable
 from raftproof.proving.liveness.behaviour import Server, Start, State, Step, actor, gets, server, source, step, time

@@ -4,7 +4,7 @@ import re
 
 from raftproof.judging.adapter.duties.catalogue import DUTIES, LAWS_WITHOUT_DUTY
 from raftproof.judging.trace.guards import GUARDS
-from raftproof.proving.liveness.laws import LAWS
+from raftproof.proving.liveness.step_lemmas import LAWS
 from tests.conftest import ROOT
 
 PAGE = (ROOT / "docs" / "reference" / "duties.md").read_text(encoding="utf-8")

@@ -15,7 +15,7 @@ from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history.values import ResultAtRevision, to_hashable
 from tests.checker.judging.history.formats.test_readers import json_of
 from tests.checker.judging.history.simulated import WORLDS, calls_of, faulty
-from tests.checker.judging.history.test_laws import is_linearizable_by_keys
+from tests.checker.judging.history.test_against_brute_force import is_linearizable_by_keys
 from tests.conftest import cases
 
 

@@ -2,8 +2,8 @@
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness.laws.base import Id, law
-from raftproof.proving.liveness.laws.elections import is_answer
+from raftproof.proving.liveness.step_lemmas.base import Id, law
+from raftproof.proving.liveness.step_lemmas.elections import is_answer
 from raftproof.proving.liveness.views import (
     PROBE,
     PROBE_SENT,

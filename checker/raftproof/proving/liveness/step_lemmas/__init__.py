@@ -7,8 +7,8 @@ A law takes one of three kinds of argument: a step; a step together with a sent 
 Any further parameters are arbitrary numbers. Reports describe each law by its docstring.
 """
 
-from raftproof.proving.liveness.laws.base import *  # noqa: F403
-from raftproof.proving.liveness.laws.elections import *  # noqa: F403
-from raftproof.proving.liveness.laws.numbers import *  # noqa: F403
-from raftproof.proving.liveness.laws.replication import *  # noqa: F403
-from raftproof.proving.liveness.laws.requests import *  # noqa: F403
+from raftproof.proving.liveness.step_lemmas.base import *  # noqa: F403
+from raftproof.proving.liveness.step_lemmas.elections import *  # noqa: F403
+from raftproof.proving.liveness.step_lemmas.numbers import *  # noqa: F403
+from raftproof.proving.liveness.step_lemmas.replication import *  # noqa: F403
+from raftproof.proving.liveness.step_lemmas.requests import *  # noqa: F403

@@ -2,7 +2,7 @@
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies
-from raftproof.proving.liveness.laws.base import Id, has_only_current_reads, law, safeguard
+from raftproof.proving.liveness.step_lemmas.base import Id, has_only_current_reads, law, safeguard
 from raftproof.proving.liveness.views import MAX_COUNTER, Append, MessageView, StepView
 
 

@@ -2,9 +2,9 @@
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness.laws.base import Id, has_only_current_reads, law
-from raftproof.proving.liveness.laws.elections import begins_round
-from raftproof.proving.liveness.laws.replication import is_response_of, stays_with
+from raftproof.proving.liveness.step_lemmas.base import Id, has_only_current_reads, law
+from raftproof.proving.liveness.step_lemmas.elections import begins_round
+from raftproof.proving.liveness.step_lemmas.replication import is_response_of, stays_with
 from raftproof.proving.liveness.views import Forwarded, MessageView, Number, Read, ServerView, StepView, Write
 
 # Requests
