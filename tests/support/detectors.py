@@ -34,7 +34,7 @@ class Detectors(NamedTuple):
     code: str | None = None
     """A theorem of `prove code` that fails."""
     liveness: str | None = None
-    """An input whose laws `prove liveness` refutes."""
+    """An input whose step lemmas `prove liveness` refutes."""
 
 
 DETECTORS = {

@@ -129,7 +129,7 @@ class Bounds:
         return self.servers + self.spares
 
     @property
-    def has_own_quorums(self) -> bool:
+    def has_custom_quorums(self) -> bool:
         """Whether a custom quorum rule replaces majorities."""
         return self.election_rule is not None or self.commit_rule is not None
 
@@ -151,7 +151,7 @@ class Bounds:
         """
         # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
         spares = self.spares if self.spares > 1 else 0
-        if self.has_own_quorums:
+        if self.has_custom_quorums:
             variant = with_quorums(variant, self.election_rule, self.commit_rule, self.all_servers)
         try:
             return variant(self.servers, self.batch, self.batch_bytes, spares=spares, pre_vote=self.pre_vote)

@@ -323,7 +323,7 @@ def require_types(value: Any, expected: Any) -> None:
     if not isinstance(value, expected):
         raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
     if isinstance(value, core.Send) and isinstance(value.message, core.Message):
-        value = replace(value, message=without_own_fields(value.message))
+        value = replace(value, message=without_custom_fields(value.message))
     try:
         msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=type(value))
     except msgspec.ValidationError as error:
@@ -332,7 +332,7 @@ def require_types(value: Any, expected: Any) -> None:
         pass  # user-defined rules may add fields of any type
 
 
-def without_own_fields(message: Any) -> Any:
+def without_custom_fields(message: Any) -> Any:
     """Return a message without its custom fields. User-defined rules may send subclasses of the core's messages."""
     if type(message).__module__ == core.__name__:
         return message

@@ -100,7 +100,7 @@ def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System
 
     If a `case` is given, it lists the terms in which the writes must occur, followed by those of membership changes.
     """
-    has_majorities = not (bounds.changes or bounds.has_own_quorums)
+    has_majorities = not (bounds.changes or bounds.has_custom_quorums)
     voting = Voting(
         vote_of=lambda node: node.server.voted_for,
         leads=is_leader,

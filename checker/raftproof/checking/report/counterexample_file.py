@@ -20,7 +20,7 @@ from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.mutants import mutant_named
-from raftproof.checking.raft.process import ModelInput, without_own_fields
+from raftproof.checking.raft.process import ModelInput, without_custom_fields
 from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.rounds import Rounds
 from raftproof.checking.raft.rules import split_name, variant_name, variant_named
@@ -36,7 +36,7 @@ from raftproof.narration.records import Narration
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
-    """One event in a file. `text` is for the reader, and tells messages apart that differ only in own fields."""
+    """One event in a file. `text` is for the reader, and tells messages apart that differ only in custom fields."""
 
     pid: int
     input: ModelInput
@@ -97,7 +97,7 @@ def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version:
 
 def _recorded_input(event: Event) -> ModelInput:
     if isinstance(event.input, Deliver):
-        return Receive(event.input.sender, without_own_fields(event.input.message))
+        return Receive(event.input.sender, without_custom_fields(event.input.message))
     return event.input  # type: ignore[return-value]
 
 
@@ -122,7 +122,7 @@ def variant_of(read: Recorded, rules: str | None) -> str | None:
 
 
 def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
-    """Return the events of a file. A message gets its own fields back from the step of these rules that sent it."""
+    """Return the events of a file. A message gets its custom fields back from the step of these rules that sent it."""
     bounds = Bounds.from_dict(read.bounds)
     run = Rounds(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
     events = []
@@ -131,7 +131,7 @@ def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
         alike = [
             Event.delivery(each, event.lost)
             for each in run.sent
-            if each._replace(message=without_own_fields(each.message)) == event.envelope
+            if each._replace(message=without_custom_fields(each.message)) == event.envelope
         ]
         same_text = [each for each in alike if saved.text.endswith(RaftLabels().input(each.input))]
         events.append((*same_text, *alike, event)[0])

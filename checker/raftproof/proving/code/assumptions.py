@@ -10,7 +10,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.proving.code import lemmas
-from raftproof.proving.code.custom_options import Construction, OwnOption
+from raftproof.proving.code.custom_options import Construction, CustomOption
 from raftproof.proving.code.relation import (
     APPENDS,
     carried_fields,
@@ -88,7 +88,7 @@ def made_with(
     return make(servers, max_append_entries, max_append_bytes, **others)
 
 
-def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, OwnOption]]:
+def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, CustomOption]]:
     """Return a symbolic instance of `variant` with arbitrary valid options, and the custom options that it adds."""
     servers = OPTIONS["servers"]
     path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)

@@ -27,12 +27,12 @@ from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
 from raftproof.proving.code.assumptions import any_disk, any_input, any_raft, any_state, assume_lemmas, with_leadership
 from raftproof.proving.code.contract import SymbolicCall, require_contract
+from raftproof.proving.code.custom_classes import MESSAGES, custom_classes
+from raftproof.proving.code.custom_fields import CustomFields, has_negative_number, number_limits
+from raftproof.proving.code.custom_options import CustomOption
 from raftproof.proving.code.explanation import StepExplanation, answer_read, confirm_read
 from raftproof.proving.code.lemmas import EXTENDED, OF_TERMS
 from raftproof.proving.code.outputs import each_item, of_class, sent
-from raftproof.proving.code.custom_classes import MESSAGES, own_classes
-from raftproof.proving.code.custom_fields import OwnFields, has_negative_number, number_limits
-from raftproof.proving.code.custom_options import OwnOption
 from raftproof.proving.code.relation import (
     APPENDS,
     carried_fields,
@@ -77,18 +77,18 @@ class SymbolicStep:
 
     def __init__(self, variant: type[Raft]) -> None:
         self.variant = variant
-        self.own_classes = own_classes(variant)
+        self.custom_classes = custom_classes(variant)
         self.forget()
 
     def forget(self) -> None:
         self.before: RecordValue | None = None
         self.given: RecordValue | None = None
         self.result: RecordValue | None = None
-        self.own_options: dict[str, OwnOption] = {}
-        self.own_fields = OwnFields(self.own_classes)
+        self.custom_options: dict[str, CustomOption] = {}
+        self.custom_fields = CustomFields(self.custom_classes)
 
     def any_rules(self) -> RecordValue:
-        rules, self.own_options = any_raft(self.variant)
+        rules, self.custom_options = any_raft(self.variant)
         return rules
 
     def checked(self, what: str, result: Value, cls: type) -> Value:
@@ -97,7 +97,7 @@ class SymbolicStep:
         Return the result without its custom fields.
         """
         path.place = SourceLine()
-        return with_type(what, self.own_fields.removed(result), cls)
+        return with_type(what, self.custom_fields.removed(result), cls)
 
 
 def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
@@ -176,9 +176,9 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     spec = SpecState()
     rules = seen.any_rules()
     before = any_state(spec, leads)
-    seen.before = seen.own_fields.added(before)
+    seen.before = seen.custom_fields.added(before)
     given = any_input(spec, cls)
-    seen.given = seen.own_fields.added(given)
+    seen.given = seen.custom_fields.added(given)
     seen.result = interpreter.call(interpreter.attribute(rules, "step"), seen.before, seen.given)
     result = seen.checked("the result", seen.result, core.Step)
     after = leading_or_not(result.state)
@@ -215,8 +215,8 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
     number before a handler sees it. An overridden `step` could see such a message, so in that case every sent number
     must be in range.
     """
-    given = [*seen.own_fields.values.values(), *(option.value for option in seen.own_options.values())]
-    for name, is_sent, value in seen.own_fields.sent_numbers:
+    given = [*seen.custom_fields.values.values(), *(option.value for option in seen.custom_options.values())]
+    for name, is_sent, value in seen.custom_fields.sent_numbers:
         is_natural, has_64_bits = (implies(is_sent, limit) for limit in number_limits(value))
         if seen.variant.step is not Raft.step:
             subject = f"an own `step`, if a sent {name} may be negative or have more than 63 bits"
@@ -233,7 +233,7 @@ def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
     spec = SpecState()
     rules = seen.any_rules()
     before = any_state(spec, leads)
-    seen.before = seen.own_fields.added(before)
+    seen.before = seen.custom_fields.added(before)
     if not has_written:
         before = after_a_loss(interpreter, spec, before)
         seen.before = seen.before.but(log=before.log)
@@ -272,7 +272,7 @@ def writing_last(seen: SymbolicStep, leads: bool) -> None:
     rules = seen.any_rules()
     state = any_state(spec, leads)
     assume_lemmas(spec, OF_TERMS)
-    seen.before = seen.own_fields.added(state)
+    seen.before = seen.custom_fields.added(state)
     seen.given = disk = any_disk()
     seen.result = interpreter.call(interpreter.attribute(rules, "may_write_last"), disk, seen.before)
     if not path.fork(with_type("the result of may_write_last", seen.result, bool)):
@@ -293,7 +293,7 @@ def questions(seen: SymbolicStep, leads: bool) -> None:
     """
     interpreter = interpreter_for(seen.variant)
     rules = seen.any_rules()
-    state = seen.own_fields.added(any_state(SpecState(), leads))
+    state = seen.custom_fields.added(any_state(SpecState(), leads))
     servers = as_set(arbitrary(frozenset[int], "servers"), set)
     for name in QUESTIONS:
         arguments = (state, servers) if name == "is_quorum" else (state,)

@@ -1,6 +1,6 @@
 """Guesses which subclasses of ServerState and of the messages a user's rules use.
 
-A wrong guess only makes the proof inconclusive, because `own_fields` assumes these classes before each step, and
+A wrong guess only makes the proof inconclusive, because `custom_fields` assumes these classes before each step, and
 requires them after the step.
 """
 
@@ -24,7 +24,7 @@ EXTENSIBLE = (core.ServerState, *MESSAGES)
 TRIAL_STEPS = 3_000
 """The length of one random run on CPython."""
 
-OwnClasses = Mapping[core.Role | type, tuple[type, ...]]
+CustomClasses = Mapping[core.Role | type, tuple[type, ...]]
 """The possible classes of a state in each role, and of each kind of message."""
 
 
@@ -33,7 +33,7 @@ def core_class(cls: type) -> type:
     return next((each for each in EXTENSIBLE if issubclass(cls, each)), cls)
 
 
-def own_classes(variant: type[Raft]) -> OwnClasses:
+def custom_classes(variant: type[Raft]) -> CustomClasses:
     """Return the possible classes for each role and message, collected from random runs and from names in the code."""
     named = {cls for cls in named_classes(variant) if core_class(cls) is not cls}
     seen: dict[core.Role | type, set[type]] = defaultdict(set)

@@ -12,7 +12,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
-from raftproof.proving.code.custom_classes import OwnClasses, core_class
+from raftproof.proving.code.custom_classes import CustomClasses, core_class
 from raftproof.proving.code.relation import has_role
 from raftproof.proving.interpreter.conversion import arbitrary_named, field_names, field_types, has_type
 from raftproof.proving.interpreter.path import UnsupportedError, path
@@ -21,7 +21,7 @@ from raftproof.proving.interpreter.terms import BOOL, Term, all_of, any_of, impl
 from raftproof.proving.interpreter.values import Items, RecordValue, Union, Value, cases, kind, merged
 
 
-def own_types(cls: type) -> dict[str, Any]:
+def custom_types(cls: type) -> dict[str, Any]:
     """Return the types of the fields that a subclass adds. Raises UnsupportedError."""
     names = [name for name in field_names(cls) or () if name not in field_types(core_class(cls))]
     try:
@@ -30,7 +30,7 @@ def own_types(cls: type) -> dict[str, Any]:
         raise UnsupportedError(f"the types of the fields {', '.join(names)} of {cls.__name__}: {error}") from None
 
 
-class OwnFields:
+class CustomFields:
     """The custom fields of the state and the messages on the current path.
 
     Attributes:
@@ -39,7 +39,7 @@ class OwnFields:
         sent_numbers: For each custom field of an outgoing message: its name, whether it is sent, and its value.
     """
 
-    def __init__(self, classes: OwnClasses) -> None:
+    def __init__(self, classes: CustomClasses) -> None:
         self.values: dict[str, Value] = {}
         self.choices: list[type] = []
         self.sent_numbers: list[tuple[str, Term, Value]] = []
@@ -71,7 +71,7 @@ class OwnFields:
         path.assume(possible[cls])
         self.choices += [cls] if others else []
         fields = dict(record.fields)
-        for field, hint in own_types(cls).items():
+        for field, hint in custom_types(cls).items():
             name = f"{cls.__name__}.{field}"
             first = path.name_count
             fields[field] = self.values[name] = arbitrary_named(hint, f"the field {name}")
@@ -98,7 +98,7 @@ class OwnFields:
             ]
             fields = f", with the fields {', '.join(own)}" if not is_of_core(record.cls) and own else ""
             path.require(f"a result of class {name}{fields}, in this place", implies(condition, is_expected), "support")
-            for field, hint in own_types(record.cls).items():
+            for field, hint in custom_types(record.cls).items():
                 arbitrary_named(hint, f"the field {name}.{field}")  # `has_type` only knows the types that this accepts
                 value = record.fields[field]
                 is_typed = implies(condition, has_type(value, hint))

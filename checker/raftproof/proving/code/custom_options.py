@@ -21,7 +21,7 @@ from raftproof.proving.interpreter.source import class_member, definition_of, in
 from raftproof.proving.interpreter.values import RecordValue, Value
 
 
-class OwnOption(NamedTuple):
+class CustomOption(NamedTuple):
     """A custom option: its type, and a symbolic value that stands for every value of that type."""
 
     hint: Any
@@ -37,7 +37,7 @@ class Construction(Interpreter):
 
     def __init__(self, variant: type[Raft], standard: Collection[str]) -> None:
         super().__init__()
-        self.options: dict[str, OwnOption] = {}
+        self.options: dict[str, CustomOption] = {}
         self._variant = variant
         self._standard = standard
         self._gets_callers_arguments = True
@@ -105,7 +105,7 @@ class Construction(Interpreter):
             raise UnsupportedError(f"the type of the option {name} has subclasses, which may behave differently")
         if parameter.default is not Parameter.empty and not path.knows(has_type(lifted(parameter.default), hint)):
             raise UnsupportedError(f"the default of the option {name} is not of its type")
-        self.options[name] = OwnOption(hint, value)
+        self.options[name] = CustomOption(hint, value)
         return value
 
 

@@ -18,9 +18,9 @@ from raftproof.common.verdict import Verdict
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
 from raftproof.proving.code.conditions import QUESTIONS, SymbolicStep
-from raftproof.proving.code.explanation import NEW_CONFIGURATION
 from raftproof.proving.code.custom_classes import core_class
 from raftproof.proving.code.custom_fields import core_part
+from raftproof.proving.code.explanation import NEW_CONFIGURATION
 from raftproof.proving.code.relation import IS_NO_OP, has_role
 from raftproof.proving.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.proving.interpreter.conversion import lifted
@@ -144,9 +144,11 @@ def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: Step
 
     If there are none, name the state and message classes that this path chose and that may have caused the violation.
     """
-    fields = seen.own_fields.influencing(goal.formula for goal in goals if goal is broken or goal.kind == "exception")
+    fields = seen.custom_fields.influencing(
+        goal.formula for goal in goals if goal is broken or goal.kind == "exception"
+    )
     lacks_field = replay.error_type in (AttributeError, TypeError)
-    classes = [cls for cls in seen.own_fields.choices if lacks_field or core_class(cls) is not cls]
+    classes = [cls for cls in seen.custom_fields.choices if lacks_field or core_class(cls) is not cls]
     return tuple(fields or (f"the class {cls.__name__}" for cls in classes))
 
 
@@ -196,7 +198,7 @@ def agrees_with_cpython(seen: SymbolicStep) -> bool | None:
 
 
 def options_of(seen: SymbolicStep) -> dict[str, Value]:
-    return OPTIONS | {name: option.value for name, option in seen.own_options.items()}
+    return OPTIONS | {name: option.value for name, option in seen.custom_options.items()}
 
 
 def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
@@ -217,7 +219,9 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
     ids += [each for value in (seen.before.voted_for, seen.before.leader_id) for _, each in cases(value)]
     ids += [change.server for _, change in cases(request.fields.get("change")) if kind(change) is core.Change]
     terms = [spec.term, *([request.term] if "term" in request.fields else [])]
-    own = [each for value in (*options_of(seen).values(), *seen.own_fields.values.values()) for _, each in cases(value)]
+    own = [
+        each for value in (*options_of(seen).values(), *seen.custom_fields.values.values()) for _, each in cases(value)
+    ]
     limits = [
         *(length(each) <= size.ids for each in own if isinstance(each, Items)),
         *(spec.value(lemmas.in_term(each), t=term) for each in lemmas.OF_ROUNDS.values() for term in terms),
@@ -279,7 +283,7 @@ def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
         plain += [negation(truth(members.outgoing)), IS_NO_OP(e), spec.changed_at(e) == 0]
         plain += [all_of(*(negation(all_of(a.has(p), b.has(p))) for a, b in overlap for p in range(size.ids)))]
     defaults = [OPTIONS["max_append_entries"] == 64, OPTIONS["max_append_bytes"] == 1 << 20, OPTIONS["spares"] == 0]
-    defaults += [condition for each in seen.own_options.values() for condition in small_numbers(each.value)]
+    defaults += [condition for each in seen.custom_options.values() for condition in small_numbers(each.value)]
     return [*plausible, *small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]
 
 
@@ -306,7 +310,7 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     except (EndlessReplayError, MemoryError):
         return None
     except (Exception, SystemExit) as error:
-        if replay.rules is None and seen.own_options:  # no caller can pass these values
+        if replay.rules is None and seen.custom_options:  # no caller can pass these values
             return None
         frame, line = list(walk_tb(error.__traceback__))[-1]
         replay.error_type = type(error)

@@ -18,7 +18,7 @@ from raftproof.common.verdict import Conclusion, HasVerdict, Verdict
 from raftproof.proving.code import argument, conditions
 from raftproof.proving.code.argument import ProofPart
 from raftproof.proving.code.conditions import SymbolicStep
-from raftproof.proving.code.custom_fields import own_types
+from raftproof.proving.code.custom_fields import custom_types
 from raftproof.proving.code.quorums import quorums_of
 from raftproof.proving.code.replay import Refutation, agrees_with_cpython, refutation
 from raftproof.proving.code.spec_state import QUORUMS
@@ -368,13 +368,13 @@ class Attempt:
 
     def _propose(self) -> None:
         quorums = quorums_of(self.seen.variant)
-        classes = self.seen.own_classes
+        classes = self.seen.custom_classes
         QUORUMS.set(quorums)
         self.proposal = f"{quorums.text} {classes}"
         if quorums.text:
             self.extensions[f"flexible quorums: {quorums.text}"] = None
         for cls in chain.from_iterable(classes.values()):
-            for name, hint in own_types(cls).items():
+            for name, hint in custom_types(cls).items():
                 self.extensions[f"every {type_name(hint)} value of the field {cls.__name__}.{name}"] = None
 
     def _has_example(self, theorem: CodeTheorem) -> bool:
@@ -394,7 +394,7 @@ class Attempt:
 
     def _judge_path(self) -> None:
         self.paths += self.seen.before is not None
-        for name, option in self.seen.own_options.items():
+        for name, option in self.seen.custom_options.items():
             values = f"every {type_name(option.hint)} value of the option `{name}`"
             self.extensions[f"{values}, if the constructor accepts it"] = None
         if path.goals:

@@ -60,8 +60,8 @@ class ExampleSearch:
         self._has = any_of(*(all_of(z3.Var(1, INT) == each, IS_MEMBER(name, each)) for each in members))
         self._size = sum(if_else(IS_MEMBER(name, each), 1, 0) for each in members)
         self._domains = {name: list(map(as_z3, values)) for name, values in domains.items()}
-        laws = [law for each in path.definitions.values() for law in (*each.laws, *each.example_laws)]
-        facts = [instance for fact in (*path.facts, *laws, *limits) for instance in self._instances(as_z3(fact))]
+        axioms = [axiom for each in path.definitions.values() for axiom in (*each.axioms, *each.example_axioms)]
+        facts = [instance for fact in (*path.facts, *axioms, *limits) for instance in self._instances(as_z3(fact))]
         self._solver = path.solver(rlimit=self._rlimit, mbqi=True)
         assert_all(self._solver, [self.finite(all_of(*facts)), self._extensionality()])
 

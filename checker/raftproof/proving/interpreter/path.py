@@ -94,10 +94,10 @@ class Goal(NamedTuple):
 
 
 class SymbolDefinition(NamedTuple):
-    """The axioms (`laws`) of a new symbol. `example_laws` are too costly for proofs, so only examples use them."""
+    """The axioms of a new symbol. `example_axioms` are too costly for proofs, so only examples use them."""
 
-    laws: Sequence[Term]
-    example_laws: Sequence[Term] = ()
+    axioms: Sequence[Term]
+    example_axioms: Sequence[Term] = ()
 
 
 class UnsupportedError(Exception):
@@ -127,8 +127,8 @@ def larger_sets_have_other_members() -> Term:
     """The axiom that compares sizes: if set a is larger than set b, it has a member that b lacks."""
     a, b = z3.Consts("a b", FINITE_SET)
     other = z3.Function("other_member", FINITE_SET, FINITE_SET, INT)(a, b)
-    law = implies(CARDINALITY(a) > CARDINALITY(b), all_of(HAS(a, other), negation(HAS(b, other))))
-    return z3.ForAll([a, b], law, patterns=[z3.MultiPattern(CARDINALITY(a), CARDINALITY(b))])
+    axiom = implies(CARDINALITY(a) > CARDINALITY(b), all_of(HAS(a, other), negation(HAS(b, other))))
+    return z3.ForAll([a, b], axiom, patterns=[z3.MultiPattern(CARDINALITY(a), CARDINALITY(b))])
 
 
 AXIOM = larger_sets_have_other_members()
@@ -278,7 +278,7 @@ class Path:
 
     def depends_on(self, formulas: Sequence[Term], names: range) -> bool:
         """Return whether the formulas, or the definitions they need, use a symbol with a serial number in `names`."""
-        needed = (*formulas, *self._laws_for(formulas, set()))
+        needed = (*formulas, *self._axioms_for(formulas, set()))
         return any(int(name.partition("!")[2]) in names for each in needed for name in self._symbols[each.get_id()][0])
 
     def unknown(self, stem: str, sort: Any = INT) -> Term:
@@ -301,15 +301,15 @@ class Path:
             value = z3.Function(name, *[INT] * len(free), sort)(*free)
             self._defined[key] = (value, parts)  # the parts must stay alive, or Z3 would reuse their ids
 
-            def closed(laws: Sequence[Term]) -> list[Term]:
-                return [z3.ForAll(free, as_z3(law), patterns=[value]) if free else as_z3(law) for law in laws]
+            def closed(axioms: Sequence[Term]) -> list[Term]:
+                return [z3.ForAll(free, as_z3(axiom), patterns=[value]) if free else as_z3(axiom) for axiom in axioms]
 
             self.definitions[name] = SymbolDefinition(*map(closed, meaning(value)))
         return self._defined[key][0]
 
-    def describe_for_examples(self, law: Term) -> None:
+    def describe_for_examples(self, axiom: Term) -> None:
         """Record a fact that gives an unknown value its exact meaning. Examples use the fact, but proofs do not."""
-        closed = z3.ForAll(self.binders, as_z3(law)) if self.binders else as_z3(law)
+        closed = z3.ForAll(self.binders, as_z3(axiom)) if self.binders else as_z3(axiom)
         self.definitions[self.name("description")] = SymbolDefinition([], [closed])
 
     def assume(self, *facts: Term) -> None:
@@ -384,9 +384,9 @@ class Path:
 
     def forget(self, stem: str) -> None:
         """Omit the definitions of existing symbols with this name stem from all later proofs, but not from examples."""
-        for symbol, (laws, example_laws) in self.definitions.items():
+        for symbol, (axioms, example_axioms) in self.definitions.items():
             if symbol.partition("!")[0] == stem:
-                self.definitions[symbol] = SymbolDefinition([], [*laws, *example_laws])
+                self.definitions[symbol] = SymbolDefinition([], [*axioms, *example_axioms])
         self.set_aside()
 
     def proves(self, claim: Term, effort: Effort = Effort.THOROUGH) -> bool:
@@ -399,11 +399,11 @@ class Path:
 
     def _is_unsat(self, denial: Term, effort: Effort) -> bool:
         new = self.facts[self._asserted_facts :]
-        new += self._laws_for(new, self._asserted_symbols)
+        new += self._axioms_for(new, self._asserted_symbols)
         assert_all(self._solver, new)
         self._asserted += new
         self._asserted_facts = len(self.facts)
-        query = [*self._laws_for([denial], set(self._asserted_symbols)), denial]
+        query = [*self._axioms_for([denial], set(self._asserted_symbols)), denial]
         self._solver.set(rlimit=QUESTION_RLIMIT if effort is Effort.QUESTION else GOAL_RLIMIT)
         self._solver.push()
         # AXIOM is instantiated for each pair of sets, so the first attempt omits it unless the goal is about sizes.
@@ -411,7 +411,7 @@ class Path:
         is_unsat = self._check(self._solver, [*query, AXIOM] if is_about_sizes else query, self._asserted)
         self._solver.pop()
         if effort is Effort.THOROUGH and not is_unsat:
-            assertions = (AXIOM, *self.facts, *self._laws_for([*self.facts, denial], set()), denial)
+            assertions = (AXIOM, *self.facts, *self._axioms_for([*self.facts, denial], set()), denial)
             is_unsat = any(self._check(solver, assertions) for solver in self._further_solvers())
         return is_unsat
 
@@ -427,12 +427,12 @@ class Path:
         assert_all(solver, formulas)
         return bool(answer_of(solver, assertions=(*already_asserted, *formulas)) == z3.unsat)
 
-    def _laws_for(self, formulas: Iterable[Term], given: set[str]) -> list[Term]:
+    def _axioms_for(self, formulas: Iterable[Term], given: set[str]) -> list[Term]:
         """Return the axioms of the symbols that the formulas depend on.
 
         Symbols that are already in `given` are skipped. The remaining symbols are added to `given`.
         """
-        laws: list[Term] = []
+        axioms: list[Term] = []
         pending = list(formulas)
         for formula in pending:  # grows meanwhile
             if formula.get_id() not in self._symbols:
@@ -440,9 +440,9 @@ class Path:
             for symbol in self._symbols[formula.get_id()][0]:
                 if symbol in self.definitions and symbol not in given:
                     given.add(symbol)
-                    laws += self.definitions[symbol].laws
-                    pending += self.definitions[symbol].laws
-        return laws
+                    axioms += self.definitions[symbol].axioms
+                    pending += self.definitions[symbol].axioms
+        return axioms
 
 
 def assert_all(solver: Any, formulas: Iterable[Term]) -> None:
@@ -488,10 +488,10 @@ def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False, likely
         return Choice(False, 0)
 
     def meaning(chosen: Term) -> SymbolDefinition:
-        law = as_z3(implies(condition, all_of(substitute(condition, x, chosen), substitute(key, x, chosen) >= key)))
+        axiom = as_z3(implies(condition, all_of(substitute(condition, x, chosen), substitute(key, x, chosen) >= key)))
         # When the least x is chosen, the solver needs the instance for x - 1, but would not find it by itself.
-        hints = [substitute(law, x, chosen - 1)] if is_same(key, -x) else []
-        return SymbolDefinition([z3.ForAll([x], law), *hints, *(substitute(law, x, each) for each in likely)])
+        hints = [substitute(axiom, x, chosen - 1)] if is_same(key, -x) else []
+        return SymbolDefinition([z3.ForAll([x], axiom), *hints, *(substitute(axiom, x, each) for each in likely)])
 
     chosen = path.define("chosen", INT, x, (condition, key, *([path.unknown("choice")] if is_new else [])), meaning)
     return Choice(substitute(condition, x, chosen), chosen)

@@ -1,7 +1,7 @@
 """The proof that the Python core is live, for every cluster size. See docs/design/liveness.md.
 
 - `views`: the quantities in a state, a message and a step that liveness depends on.
-- `laws`: step lemmas, which say how one step changes the views. `steps` proves them for the source code.
+- `step_lemmas`: how one step changes the views. `steps` proves them for the source code.
 - `statements`: facts about every reachable state, above all that a suitable candidate exists. `derivations`
   proves them for the restricted `specification`.
 - `behaviour`: an infinite run of a cluster. `assumptions`: its network, its timers and its operator.

@@ -10,7 +10,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import BOOL, Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import step_lemmas
 from raftproof.proving.liveness.behaviour import (
     RunMessage,
     Server,
@@ -341,7 +341,7 @@ def lasting_lead(k: Step) -> Term:
 
 @Witness
 def needless_reset(k: Step) -> Term:
-    return laws.is_needless_reset(step(k))
+    return step_lemmas.is_needless_reset(step(k))
 
 
 @Witness

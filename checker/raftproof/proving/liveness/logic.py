@@ -22,9 +22,9 @@ import z3
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import BOOL, INT, Term, all_of, as_z3, implies, negation
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import step_lemmas
 from raftproof.proving.liveness.behaviour import Server, State, Step, actor, gets, server, source, step, time
-from raftproof.proving.liveness.step_lemmas import Law
+from raftproof.proving.liveness.step_lemmas import StepLemma
 from raftproof.proving.liveness.views import KINDS, Restart, ServerView, is_live
 
 
@@ -48,7 +48,7 @@ def for_all_named(variables: Sequence[tuple[str, Term]], formula: Term) -> Term:
 
 @dataclass(frozen=True)
 class Claim:
-    """The claim that the premises in `given` imply the conclusion `then`. `by` lists the facts and laws that prove it.
+    """The claim that the premises in `given` imply the conclusion `then`. `by` lists the facts that prove it.
 
     For a proof by induction, set `induction` to a measure. The proof may then assume the claim for all values whose
     measure is a smaller natural number. Z3 instantiates the facts for the lemma's parameters, for the witnesses in the
@@ -57,7 +57,7 @@ class Claim:
 
     given: Sequence[Term]
     then: Term
-    by: Sequence["RunFact | Law"]
+    by: Sequence["RunFact | StepLemma"]
     induction: Term | None = None
     steps: Sequence[Term] = ()
     starts: Sequence[Term] = ()
@@ -118,7 +118,7 @@ class Lemma(RunFact):
 
     @cached_property
     def premises(self) -> Sequence[RunFact]:
-        return [fact_of(each) if isinstance(each, Law) else each for each in self.proof.by]
+        return [fact_of(each) if isinstance(each, StepLemma) else each for each in self.proof.by]
 
     def hypotheses(self, without: Iterable[RunFact] = ()) -> Iterator[Term]:
         """Yield every formula that the proof may assume, except for the facts in `without`."""
@@ -208,8 +208,8 @@ class Witness:
         is_best = (
             chosen <= other if self.kind == "step" else self._key(*arguments, chosen) >= self._key(*arguments, other)
         )
-        law = implies(self.holds(*arguments, other), all_of(self.exists(*arguments), is_best))
-        return for_all_named([(self.kind, other)], law)
+        definition = implies(self.holds(*arguments, other), all_of(self.exists(*arguments), is_best))
+        return for_all_named([(self.kind, other)], definition)
 
 
 def witnesses_in(terms: list[Term]) -> Iterator[tuple[Witness, Term]]:
@@ -253,7 +253,7 @@ def inputs_are_known(k: Step) -> Term:
 @RunFact
 def servers_start(p: Server, q: Server) -> Term:
     """Initially, every server is a follower in term 0 and knows no leader."""
-    return all_of(laws.is_fresh(server(0, p), q), server(0, p).term == 0)
+    return all_of(step_lemmas.is_fresh(server(0, p), q), server(0, p).term == 0)
 
 
 RUN = (others_stay, time_goes_on, messages_were_sent, inputs_are_known, servers_start)
@@ -261,7 +261,7 @@ RUN = (others_stay, time_goes_on, messages_were_sent, inputs_are_known, servers_
 
 
 class ProvedFact(RunFact):
-    """A fact about the run that restates a law or a statement about reachable states. Other modules prove those."""
+    """A fact about the run that restates a step lemma or a statement about reachable states, proved elsewhere."""
 
     def __init__(
         self,
@@ -277,27 +277,27 @@ class ProvedFact(RunFact):
 
 
 @cache
-def fact_of(law: Law) -> RunFact:
-    """Return the fact that every state, step or received message of the run satisfies `law`, where the law applies."""
+def fact_of(lemma: StepLemma) -> RunFact:
+    """Restate a step lemma as a fact about every state, step or received message of the run to which it applies."""
 
     def of_state(k: State, p: Server, *values: Term) -> Term:
-        return implies(all_of(k >= 0, has_role(server(k, p))), law.formula(server(k, p), *values))
+        return implies(all_of(k >= 0, has_role(server(k, p))), lemma.formula(server(k, p), *values))
 
     def of_step(k: Step, *values: Term) -> Term:
-        return implies(is_covered(k), law.formula(step(k), *values))
+        return implies(is_covered(k), lemma.formula(step(k), *values))
 
     def of_message(k: Step) -> Term:
-        is_sent = all_of(gets(k, law.messages), is_covered(source(k)))
-        return implies(is_sent, law.formula(step(source(k)), step(k).input, actor(k)))
+        is_sent = all_of(gets(k, lemma.messages), is_covered(source(k)))
+        return implies(is_sent, lemma.formula(step(source(k)), step(k).input, actor(k)))
 
     def is_covered(k: Step) -> Term:
-        has_input = gets(k, law.inputs) if law.inputs else all_of(k >= 0, negation(gets(k, Restart)))
+        has_input = gets(k, lemma.inputs) if lemma.inputs else all_of(k >= 0, negation(gets(k, Restart)))
         return all_of(has_input, has_role(step(k).before))
 
     def has_role(state: ServerView) -> Term:
-        return law.leads is None or state.leads == law.leads
+        return lemma.leads is None or state.leads == lemma.leads
 
-    others = [("server" if name == "peer" else "number", z3.Int(name)) for name in law.variables]
-    if law.is_about_state:
-        return ProvedFact(law.formula, [("state", z3.Int("k")), ("server", z3.Int("p")), *others], of_state)
-    return ProvedFact(law.formula, [("step", z3.Int("k")), *others], of_message if law.messages else of_step)
+    others = [("server" if name == "peer" else "number", z3.Int(name)) for name in lemma.variables]
+    if lemma.is_about_state:
+        return ProvedFact(lemma.formula, [("state", z3.Int("k")), ("server", z3.Int("p")), *others], of_state)
+    return ProvedFact(lemma.formula, [("step", z3.Int("k")), *others], of_message if lemma.messages else of_step)

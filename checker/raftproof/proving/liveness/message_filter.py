@@ -1,4 +1,4 @@
-"""Proves that the driver's `MessageFilter` code accepts the messages sent by any rules that satisfy the laws.
+"""Proves that the driver's `MessageFilter` code accepts the messages sent by any rules that satisfy the step lemmas.
 
 The proof covers the same states and messages as the safety proof, provided that a message is *plausible*: its numbers
 are between 0 and MAX_MESSAGE_NUMBER. `argument.numbers` proves that the rules send only plausible messages.
@@ -39,7 +39,7 @@ def require_admission(seen: SymbolicStep, leads: bool, cls: type) -> None:
     """
     interpreter, spec = InterpreterWithClock(), SpecState()
     state = any_state(spec, leads)
-    given = seen.own_fields.added(any_input(spec, cls))
+    given = seen.custom_fields.added(any_input(spec, cls))
     logical_clock = path.unknown("logical_clock")
     path.assume(is_plausible(given.message), logical_clock >= 0, logical_clock <= MAX_MESSAGE_NUMBER)
     if cls is core.ForwardedRequest:  # the rest of its filter decodes the command, which the rules forward unchanged

@@ -1,7 +1,7 @@
 """Restricts the specification to the steps that the core takes, and defines the liveness `views` on its states.
 
 The specification allows more than the core does. RESTRICTED keeps only the actions that the core takes, adds a few
-guards, and narrows `may_follow`. `invariants.core_is_restricted` proves from the laws that the core obeys these
+guards, and narrows `may_follow`. `invariants.core_is_restricted` proves from the step lemmas that the core obeys these
 restrictions. RESTRICTED also adds four invariants. The module `derivations` proves these invariants, as well as the
 formulas in `statements`.
 """
@@ -51,7 +51,7 @@ MORE_AXIOMS = (
     ),
     proposition(
         "Members Move Forward",
-        "The formula `laws.may_follow`.",
+        "The formula `step_lemmas.may_follow`.",
         [n, g, h],
         implies(
             may_follow[g, h],
@@ -217,7 +217,7 @@ WITH_CORE_ACTIONS = replace(
     actions=tuple(action for action in RAFT.actions if action.name in (*STEP_ACTIONS, *OUTPUT_ACTIONS)),
     invariants=(*RAFT.invariants, ACKNOWLEDGED_ENTRIES_STAY),
 )
-"""The safety proof alone shows that the core refines this specification, so proofs of laws may use its invariants."""
+"""The safety proof alone shows that the core refines this specification, so step lemmas may rely on its invariants."""
 
 RESTRICTED = replace(
     WITH_CORE_ACTIONS,

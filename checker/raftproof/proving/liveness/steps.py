@@ -1,4 +1,4 @@
-"""Proves that the source code of `Raft.step` satisfies the laws, for every state, input and cluster size.
+"""Proves that the source code of `Raft.step` satisfies the step lemmas, for every state, input and cluster size.
 
 Like the safety proof, this proof covers all states and inputs that correspond to a reachable state of the
 specification. This module computes the views from the state, the input and the result of the step.
@@ -25,10 +25,10 @@ from raftproof.proving.code.conditions import (
     leading_or_not,
     up_to,
 )
-from raftproof.proving.code.explanation import first_of
-from raftproof.proving.code.outputs import each_item, has_output, of_class, sent
 from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.custom_fields import number_limits
+from raftproof.proving.code.explanation import first_of
+from raftproof.proving.code.outputs import each_item, has_output, of_class, sent
 from raftproof.proving.code.relation import APPENDS, by_server, last_index
 from raftproof.proving.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
 from raftproof.proving.interpreter.conversion import arbitrary
@@ -60,7 +60,7 @@ from raftproof.proving.interpreter.values import (
     set_of,
 )
 from raftproof.proving.liveness import specification
-from raftproof.proving.liveness.step_lemmas import LAWS, Law, rounds_grow, sends_plausible_numbers
+from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS, StepLemma, rounds_grow, sends_plausible_numbers
 from raftproof.proving.liveness.views import (
     KINDS,
     MessageView,
@@ -303,7 +303,7 @@ class CodeStep(StepView):
         spec = SpecState()
         self._rules = seen.any_rules()
         before = any_state(spec, leads)
-        seen.before = self._whole_state = seen.own_fields.added(before)
+        seen.before = self._whole_state = seen.custom_fields.added(before)
         assume_lemmas(spec, lemmas.OF_TERMS, specification.OF_SERVER)
         self.before = view_before(before)
         self.sender = SENDER
@@ -317,7 +317,7 @@ class CodeStep(StepView):
             self.hears_leader = False
         else:
             given = any_input(spec, cls)
-            seen.given = seen.own_fields.added(given)
+            seen.given = seen.custom_fields.added(given)
             if cls in APPENDS:
                 assume_lemmas(spec, specification.OF_MESSAGE)
             seen.result = self._ask("step", seen.before, seen.given)
@@ -434,45 +434,47 @@ class CodeStep(StepView):
         )
 
 
-def require_law(law: Law, *arguments: Any) -> None:
-    """Require a law for all values of its variables. Do nothing if the path already has an unproved goal."""
+def require_step_lemma(lemma: StepLemma, *arguments: Any) -> None:
+    """Require a step lemma for all values of its variables. Do nothing if the path already has an unproved goal."""
     if not path.goals:
-        claim = law.formula(*arguments, *(z3.Int(f"any_{name}") for name in law.variables))
+        claim = lemma.formula(*arguments, *(z3.Int(f"any_{name}") for name in lemma.variables))
         path.place = SourceLine()
-        path.require(law.text, claim, "property")
+        path.require(lemma.text, claim, "property")
 
 
-def laws_for(leads: bool) -> list[Law]:
-    return [law for law in LAWS if law.leads in (None, leads)]
+def step_lemmas_for(leads: bool) -> list[StepLemma]:
+    return [lemma for lemma in STEP_LEMMAS if lemma.leads in (None, leads)]
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require that every step whose input has the class `cls` satisfies the laws.
+    """Require that every step whose input has the class `cls` satisfies the step lemmas.
 
     The server that takes the step is a leader if `leads` is true, and a non-leader otherwise.
     """
     view = CodeStep(seen, leads, cls)
-    for law in laws_for(leads):
-        if law.is_about_state or not (cls in classes_of(law.inputs) if law.inputs else cls is not Restart):
+    for lemma in step_lemmas_for(leads):
+        if lemma.is_about_state or not (cls in classes_of(lemma.inputs) if lemma.inputs else cls is not Restart):
             continue
-        if law is rounds_grow:
-            path.forget("ranked")  # drop the facts about the commit quorum: the laws of reads use other quorums
-        if law.messages is None:
-            require_law(law, view)
+        if lemma is rounds_grow:
+            path.forget("ranked")  # drop the facts about the commit quorum: the step lemmas of reads use other quorums
+        if lemma.messages is None:
+            require_step_lemma(lemma, view)
             continue
-        for output in each_item([part for each in classes_of(law.messages) for part in sent(view.outputs, each)]):
-            require_law(law, view, CodeMessage(fields_of(output.message)), output.to)
-    for _, is_sent, value in seen.own_fields.sent_numbers:  # the outputs of the view have only the core's fields
-        own_field = CodeMessage({"is_plausible": implies(is_sent, all_of(*number_limits(value, MAX_MESSAGE_NUMBER)))})
-        require_law(sends_plausible_numbers, view, own_field, None)
+        for output in each_item([part for each in classes_of(lemma.messages) for part in sent(view.outputs, each)]):
+            require_step_lemma(lemma, view, CodeMessage(fields_of(output.message)), output.to)
+    for _, is_sent, value in seen.custom_fields.sent_numbers:  # the outputs of the view have only the core's fields
+        custom_field = CodeMessage(
+            {"is_plausible": implies(is_sent, all_of(*number_limits(value, MAX_MESSAGE_NUMBER)))}
+        )
+        require_step_lemma(sends_plausible_numbers, view, custom_field, None)
 
 
 def states(leads: bool) -> None:
-    """Require that every state of a server satisfies the laws that describe a state rather than a step.
+    """Require that every state of a server satisfies the step lemmas that describe a state rather than a step.
 
     The server is a leader if `leads` is true, and a non-leader otherwise.
     """
     view = view_before(any_state(SpecState(), leads))
-    for law in laws_for(leads):
-        if law.is_about_state:
-            require_law(law, view)
+    for lemma in step_lemmas_for(leads):
+        if lemma.is_about_state:
+            require_step_lemma(lemma, view)

@@ -36,8 +36,8 @@ from raftproof.proving.liveness.argument import (
     votes,
 )
 from raftproof.proving.liveness.assumptions import ASSUMPTIONS, TIMERS
-from raftproof.proving.liveness.step_lemmas import LAWS
 from raftproof.proving.liveness.logic import Instance, Lemma, RunFact, needed_for
+from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS
 from raftproof.proving.liveness.views import Restart
 
 
@@ -109,12 +109,12 @@ OTHER_PROOFS = {
     tolerance.failures_are_counted.function: tolerance.count_majorities,
     learners.elections_stay_won.function: learners.prove_elections_stay_won,
 }
-"""The facts that are neither laws nor statements about one state, with their proofs."""
+"""The facts that are neither step lemmas nor statements about one state, with their proofs."""
 
 
 def require_source(fact: RunFact) -> None:
     """Require that a fact which is no lemma is proved by another theorem, or printed as an assumption."""
-    proved = [*(law.formula for law in LAWS), *derivations.STEPS_TO, *OTHER_PROOFS]
+    proved = [*(lemma.formula for lemma in STEP_LEMMAS), *derivations.STEPS_TO, *OTHER_PROOFS]
     assumed = [each.function for assumption in ASSUMPTIONS for each in assumption.facts]
     path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
 

@@ -59,7 +59,7 @@ def test_the_crashes_of_the_bounds_are_counted() -> None:
     assert verdicts == ["holds", "violated"]
 
 
-def test_own_properties_replace_the_default_and_mix_with_names() -> None:
+def test_custom_properties_replace_the_default_and_mix_with_names() -> None:
     def invariants(*properties: str | Property) -> list[str]:
         result = check_raft(SMALL, properties=properties)
         assert result.verdict == "holds"

@@ -34,7 +34,7 @@ class FollowersCommitAndReadsWait(FollowersCommit):
     def read_index(self, state):
         return state.log.last_index  # a follower may have committed any entry of the leader
 
-class OwnMessageAndNoLogCheck(VotesByPriority):
+class CustomMessageAndNoLogCheck(VotesByPriority):
     def is_log_up_to_date(self, request, log):
         return True
 
@@ -78,9 +78,9 @@ def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path:
     assert run(["replay", str(tmp_path / "read-without-confirming-linearizable-reads.json")], capsys)[0] == 1
 
 
-def test_a_message_with_own_fields_is_no_violation_and_replays(capsys: Capture) -> None:
+def test_a_message_with_custom_fields_is_no_violation_and_replays(capsys: Capture) -> None:
     assert answer(f"check {SMALL} --rules different:VotesByPriority", capsys)[0] == 0
-    wrong = f"check {SMALL} --servers 3 --terms 2 --candidates 1:0,2:1 --rules different:OwnMessageAndNoLogCheck"
+    wrong = f"check {SMALL} --servers 3 --terms 2 --candidates 1:0,2:1 --rules different:CustomMessageAndNoLogCheck"
     _, out, _ = run([*wrong.split(), "--save", "found"], capsys)
     assert "Leader Completeness is violated" in out
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1

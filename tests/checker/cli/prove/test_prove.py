@@ -218,7 +218,7 @@ def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.
     assert (code, "when s1 joins a cluster of 1 server" in " ".join(out.split())) == (1, True)
 
 
-def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_refuted_step_lemma(capsys: pytest.CaptureFixture[str]) -> None:
     rules = "tests.checker.proving.liveness.stuck_rules:RestartsWithALeader"
     code, out, _ = run(["liveness", "--rules", rules, "--workers", "1"], capsys)
     assert code == 1

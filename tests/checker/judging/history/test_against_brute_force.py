@@ -1,4 +1,4 @@
-"""Laws: what a correct store shows is accepted, and every verdict is that of trying everything."""
+"""What a correct store shows is accepted, and every verdict is that of trying everything."""
 
 from dataclasses import replace
 from random import Random

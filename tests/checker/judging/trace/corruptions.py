@@ -228,7 +228,7 @@ def arrives_again(trace: Trace, place: int, rng: random.Random) -> Event | None:
 
 
 def why_legal(trace: Trace, corruption: Corruption) -> str | None:
-    """Why a corruption that breaks no law is legal; None if that cannot be told.
+    """Why a corruption that breaks no invariant is legal; None if that cannot be told.
 
     Legal is what servers that keep to the rules of Raft can show, whoever has written them: they need not send or
     answer when etcd's do, but what they say must be true.

@@ -1,8 +1,8 @@
-"""Laws that the events of no legal cluster break: small ones, that need nothing of the judge or the checker.
+"""Invariants that the events of no legal cluster break: small ones, that need nothing of the judge or the checker.
 
 They hold for clusters of which every event of the kinds of etcd's tracer is recorded, that start with nothing, and
-whose servers do not crash after they have answered anybody. What a law says of what a server does with a message, it
-says of the one that the server has received last: raft.go handles one after the other (Step).
+whose servers do not crash after they have answered anybody. What an invariant says of what a server does with a
+message, it says of the one that the server has received last: raft.go handles one after the other (Step).
 """
 
 from collections.abc import Callable, Iterable
@@ -31,7 +31,7 @@ from tests.checker.judging.trace.shown import (
 
 
 class BrokenError(Exception):
-    """Raised when an event breaks a law. The name of the law is that of its function."""
+    """Raised when an event breaks an invariant. The name of the invariant is that of its function."""
 
 
 def require(condition: object, what: str) -> None:
@@ -39,7 +39,7 @@ def require(condition: object, what: str) -> None:
         raise BrokenError(what)
 
 
-Law = Callable[[Cluster, Seen, Event], None]
+Invariant = Callable[[Cluster, Seen, Event], None]
 
 
 # Messages
@@ -115,7 +115,7 @@ def what_is_received_was_sent(cluster: Cluster, _: Seen, event: Event) -> None:
 
 
 def the_first_event_of_a_server_is_init_state(_: Cluster, __: Seen, event: Event) -> None:
-    """The one law that a trace breaks by beginning late: then it cannot be told what was before."""
+    """The one invariant that a trace breaks by beginning late: then it cannot be told what was before."""
     require(event["name"] == "InitState", event["name"])
 
 
@@ -415,7 +415,7 @@ def shown(event: Event) -> tuple[Any, ...]:
     return state["term"], state["vote"], state["commit"], event["role"], event["log"]
 
 
-LAWS: tuple[Law, ...] = (
+INVARIANTS: tuple[Invariant, ...] = (
     a_message_is_sent_by_its_sender_and_received_by_its_receiver,
     the_name_of_an_event_fits_its_message,
     what_a_message_does_not_use_is_zero,
@@ -449,31 +449,31 @@ LAWS: tuple[Law, ...] = (
 
 @dataclass(frozen=True)
 class Broken:
-    """The first event that breaks a law, counted from 0; the law, and how."""
+    """The first event that breaks an invariant, counted from 0; the invariant, and how."""
 
     place: int
-    law: str
+    invariant: str
     how: str
 
 
 BEGINNINGS = (the_first_event_of_a_server_is_init_state, a_server_begins_with_an_empty_log)
-"""Laws that a legal cluster breaks if the trace begins late."""
+"""Invariants that a legal cluster breaks if the trace begins late."""
 
 
 def first_broken(events: Iterable[Event]) -> Broken | None:
-    """The first law that is broken, if any is."""
+    """The first invariant that is broken, if any is."""
     cluster = Cluster()
     for place, event in enumerate(events):
         seen = cluster.servers.get(event["nid"])
-        laws = LAWS
+        invariants = INVARIANTS
         if seen is None:
-            laws = (the_first_event_of_a_server_is_init_state, *LAWS)
+            invariants = (the_first_event_of_a_server_is_init_state, *INVARIANTS)
         if seen is None or event["name"] == "InitState":
             seen = cluster.servers[event["nid"]] = Seen(event["nid"])
-        for law in laws:
+        for invariant in invariants:
             try:
-                law(cluster, seen, event)
+                invariant(cluster, seen, event)
             except BrokenError as error:
-                return Broken(place, law.__name__, str(error))
+                return Broken(place, invariant.__name__, str(error))
         watch(cluster, seen, event)
     return None

@@ -1,4 +1,4 @@
-"""What the events of a trace have shown of a cluster, as far as the laws need it."""
+"""What the events of a trace have shown of a cluster, as far as the invariants need it."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -107,7 +107,7 @@ def voters_after(voters: frozenset[str], change: Event) -> frozenset[str]:
     return voters
 
 
-# What events say, once no law is broken
+# What events say, once no invariant is broken
 
 
 def watch(cluster: Cluster, seen: Seen, event: Event) -> None:

@@ -1,6 +1,6 @@
 """Every corruption of a legal trace that no legal cluster could show is rejected in time, and none that is legal.
 
-How it is known which are which, without the judge: `laws` are broken by no legal cluster, so what breaks one is
+How it is known which are which, without the judge: `invariants` are broken by no legal cluster, so what breaks one is
 impossible, from the first event on that does. What breaks none is legal if there is an argument for its kind, in
 `corruptions`. A trace that begins late cannot be told from one whose beginning was corrupted: that must not be
 accepted. What is left is undetermined, and has to stay rare.
@@ -44,11 +44,13 @@ def class_of(corruption: Corruption) -> tuple[Class, Broken | None]:
     broken = first_broken(corruption.events)
     if broken is None:
         return "legal" if why_legal(example(), corruption) else "undetermined", None
-    return "begins late" if broken.law in {law.__name__ for law in BEGINNINGS} else "impossible", broken
+    return "begins late" if broken.invariant in {
+        invariant.__name__ for invariant in BEGINNINGS
+    } else "impossible", broken
 
 
 def judged(directory: Path, corruption: Corruption, broken: Broken | None) -> Judgement:
-    """The judgement of a trace; if a law is broken, up to the event that breaks it: by then it has to be rejected."""
+    """Judge a trace up to the first event that breaks an invariant, because by then it has to be rejected."""
     events = corruption.events[: broken.place + 1] if broken else corruption.events
     file = directory / "corrupted.ndjson"
     file.write_text("\n".join(map(line_of, events)), encoding="utf-8")
@@ -65,7 +67,7 @@ def lines() -> dict[int, str]:
     return {id(event): json.dumps({"tag": "trace", "event": event}) for event in example().events}
 
 
-def test_the_example_is_legal_and_breaks_no_law() -> None:
+def test_the_example_is_legal_and_breaks_no_invariant() -> None:
     assert first_broken(example().events) is None
     judgement = judge_trace(EXAMPLE, "etcd")
     assert judgement.is_accepted

@@ -1,4 +1,4 @@
-"""Rules with their own options, fields and quorums: safe ones are proved, or deviate, and wrong ones are not proved."""
+"""Rules with custom options, fields and quorums: safe ones are proved, or deviate, and wrong ones are not proved."""
 
 from contextvars import copy_context
 from operator import attrgetter
@@ -9,7 +9,7 @@ from raftimpl.core.raft import Raft
 from raftproof.proving import CodeOptions, prove_code
 from raftproof.proving.code import argument, spec_state
 from raftproof.proving.code.quorums import with_quorum_rules
-from raftproof.proving.liveness.theorems import prove_theorem as prove_law
+from raftproof.proving.liveness.theorems import prove_theorem as prove_step_lemmas
 from tests.checker.proving.code import safe_rules as safe
 from tests.checker.proving.code.test_theorems import is_proved, result_of
 from tests.checker.proving.code.wrong_extensions import WRONG
@@ -100,7 +100,7 @@ def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
     ],
 )
 def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -> None:
-    outcome = prove_law(variant, CodeOptions(), theorem).outcome
+    outcome = prove_step_lemmas(variant, CodeOptions(), theorem).outcome
     assert (outcome.verdict, words in outcome.detail) == (verdict, True), outcome.detail
 
 

@@ -27,7 +27,7 @@ def wrong(theorem, verdict, words):
 
 
 @wrong("ReadRequest", "deviates", "'fast_reads': True")
-class OwnOption(Raft):
+class CustomOption(Raft):
     def __init__(self, *arguments, fast_reads=False, **keywords):
         super().__init__(*arguments, **keywords)
         self.fast_reads = fast_reads

@@ -403,7 +403,7 @@ class CountsUnderAGuard(Raft):
 
 @wrong("RequestVote")
 class CountsInALoop(Raft):
-    """It always votes. A law of the count once said that all integers i are at least 0."""
+    """It always votes. An axiom of the count once said that all integers i are at least 0."""
 
     def has_vote_for(self, state, candidate):
         return all(sum(j > 0 for j in range(i)) >= 0 for i in range(state.current_term))

@@ -147,8 +147,8 @@ def takes_a_sequence(function: Callable[..., Any]) -> bool:
         samples.binary_search_in_filtered,
     ),
 )
-def test_no_law_says_anything_about_a_branch_that_is_not_taken(function: Callable[..., Any]) -> None:
-    """Laws count everywhere. Here a sequence has a negative length, so one that relies on its guards is false."""
+def test_no_axiom_says_anything_about_a_branch_that_is_not_taken(function: Callable[..., Any]) -> None:
+    """Axioms count everywhere. Here a sequence has a negative length, so one that relies on its guards is false."""
     size = z3.Int("size")
 
     def argument(name: str, hint: Any) -> Value:

@@ -1,6 +1,6 @@
 """Attempts to get a wrong "proved": rules that can get stuck, many of them beyond the bounds of every exploration.
 
-Each has the input whose laws it must break, and the law.
+Each has the input whose step lemmas it must break, and the step lemma.
 """
 
 from collections.abc import Callable
@@ -10,15 +10,15 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role, Send, Step
-from raftproof.proving.liveness import step_lemmas as laws
-from raftproof.proving.liveness.step_lemmas import Law
+from raftproof.proving.liveness import step_lemmas
+from raftproof.proving.liveness.step_lemmas import StepLemma
 
-STUCK: dict[type[Raft], tuple[str, Law]] = {}
+STUCK: dict[type[Raft], tuple[str, StepLemma]] = {}
 
 
-def stuck(input: str, law: Law) -> Callable[[type[Raft]], type[Raft]]:
+def stuck(input: str, lemma: StepLemma) -> Callable[[type[Raft]], type[Raft]]:
     def add(rules: type[Raft]) -> type[Raft]:
-        STUCK[rules] = (input, law)
+        STUCK[rules] = (input, lemma)
         return rules
 
     return add
@@ -27,31 +27,31 @@ def stuck(input: str, law: Law) -> Callable[[type[Raft]], type[Raft]]:
 # Beyond all bounds
 
 
-@stuck("HeartbeatTimeout", laws.heartbeats_send_entries)
+@stuck("HeartbeatTimeout", step_lemmas.heartbeats_send_entries)
 class StopsSendingAtIndex100000(Raft):
     def entries_allowed(self, leader, follower):
         return 0 if leader.next_index[follower] >= 100_000 else super().entries_allowed(leader, follower)
 
 
-@stuck("ElectionTimeout", laws.campaigns_when_it_must)
+@stuck("ElectionTimeout", step_lemmas.campaigns_when_it_must)
 class StopsCampaigningInTerm1000(Raft):
     def may_campaign(self, state):
         return state.current_term < 1_000 and super().may_campaign(state)
 
 
-@stuck("RequestVoteResponse", laws.counts_votes)
+@stuck("RequestVoteResponse", step_lemmas.counts_votes)
 class NeedsAllOfNineVoters(Raft):
     def quorum(self, voters):
         return voters if voters >= 9 else super().quorum(voters)
 
 
-@stuck("ClientRequest", laws.appends_writes)
+@stuck("ClientRequest", step_lemmas.appends_writes)
 class DropsLargeWrites(Raft):
     def replicate(self, state, command, change=None):
         return Step(state) if len(command or b"") > 1_000 else super().replicate(state, command, change)
 
 
-@stuck("ReadIndexResponse", laws.answers_reads)
+@stuck("ReadIndexResponse", step_lemmas.answers_reads)
 class LosesOneRead(Raft):
     def handle_read_index_response(self, state, response):
         return Step(state) if response.request_id == 123_456 else super().handle_read_index_response(state, response)
@@ -60,13 +60,13 @@ class LosesOneRead(Raft):
 # Rules that hope for an assumption to excuse them: no leader lasts, or no election is undisturbed
 
 
-@stuck("InstallSnapshot", laws.advances_for_a_reason)
+@stuck("InstallSnapshot", step_lemmas.advances_for_a_reason)
 class CampaignsAfterASnapshot(Raft):
     def restored(self, state, snapshot):
         return replace(super().restored(state, snapshot), current_term=state.current_term + 1)
 
 
-@stuck("HeartbeatTimeout", laws.transfers_on_request)
+@stuck("HeartbeatTimeout", step_lemmas.transfers_on_request)
 class TransfersAtEveryHeartbeat(Raft):
     def handle_heartbeat_timeout(self, state):
         after, outputs = super().handle_heartbeat_timeout(state)
@@ -77,13 +77,13 @@ class TransfersAtEveryHeartbeat(Raft):
         )
 
 
-@stuck("Compact", laws.keeps_leading)
+@stuck("Compact", step_lemmas.keeps_leading)
 class StepsDownToCompact(Raft):
     def handle_compact(self, state, request):
         return super().handle_compact(self.step_down_in_term(state) if state.role is Role.LEADER else state, request)
 
 
-@stuck("RequestPreVote", laws.advances_for_a_reason)
+@stuck("RequestPreVote", step_lemmas.advances_for_a_reason)
 class VotersDuel(Raft):
     """Each refusal starts another campaign, without any timeout."""
 
@@ -91,13 +91,13 @@ class VotersDuel(Raft):
         return state.role is Role.FOLLOWER and not self.is_log_up_to_date(request, state.log)
 
 
-@stuck("ReadRequest", laws.keeps_the_timer)
+@stuck("ReadRequest", step_lemmas.keeps_the_timer)
 class ClientsResetTheTimer(Raft):
     def to_leader(self, state, request):
         return Step(state, (*super().to_leader(state, request).outputs, core.ResetElectionTimer()))
 
 
-@stuck("RequestPreVote", laws.advances_for_a_reason)
+@stuck("RequestPreVote", step_lemmas.advances_for_a_reason)
 class HearsEveryCandidate(Raft):
     """A removed server deposes each leader."""
 
@@ -105,20 +105,20 @@ class HearsEveryCandidate(Raft):
         return False
 
 
-@stuck("RequestPreVote", laws.tells_its_term)
+@stuck("RequestPreVote", step_lemmas.tells_its_term)
 class AnswersWithALaterTerm(Raft):
     def handle_request_pre_vote(self, state, sender, request):
         after, outputs = super().handle_request_pre_vote(state, sender, request)
         return Step(after, tuple(Send(sender, replace(each.message, term=after.current_term + 1)) for each in outputs))
 
 
-@stuck("ElectionTimeout", laws.campaigns_when_it_must)
+@stuck("ElectionTimeout", step_lemmas.campaigns_when_it_must)
 class LearnerCampaignsOnlyOnce(Raft):
     def may_campaign(self, state):
         return state.id not in self.configuration(state).learners and super().may_campaign(state)
 
 
-@stuck("RequestPreVote", laws.keeps_the_timer)
+@stuck("RequestPreVote", step_lemmas.keeps_the_timer)
 class RefusalsResetTheTimer(Raft):
     """The server with the best log never gets two timeouts in a row."""
 
@@ -130,7 +130,7 @@ class RefusalsResetTheTimer(Raft):
 # Rules that raise the term without a chance to win, and so end the campaign of the learner that could
 
 
-@stuck("PreVoteResponse", laws.waits_for_a_quorum)
+@stuck("PreVoteResponse", step_lemmas.waits_for_a_quorum)
 class HalfOfThePreVotesSuffice(Raft):
     def count_vote(self, state, voter):
         voters = self.configuration(state).voters
@@ -140,7 +140,7 @@ class HalfOfThePreVotesSuffice(Raft):
         return super().count_vote(state, voter)
 
 
-@stuck("PreVoteResponse", laws.counts_only_granted_pre_votes)
+@stuck("PreVoteResponse", step_lemmas.counts_only_granted_pre_votes)
 class CountsOnServerZero(Raft):
     def count_vote(self, state, voter):
         after, outputs = super().count_vote(state, voter)
@@ -150,7 +150,7 @@ class CountsOnServerZero(Raft):
         return Step(after, outputs)
 
 
-@stuck("RequestPreVote", laws.refuses_hopeless_pre_votes)
+@stuck("RequestPreVote", step_lemmas.refuses_hopeless_pre_votes)
 class GrantsEveryPreVote(Raft):
     def handle_request_pre_vote(self, state, sender, request):
         return Step(state, (Send(sender, core.PreVoteResponse(state.current_term, vote_granted=True)),))
@@ -159,19 +159,19 @@ class GrantsEveryPreVote(Raft):
 # The questions of the driver
 
 
-@stuck("CheckQuorum", laws.finds_a_live_quorum)
+@stuck("CheckQuorum", step_lemmas.finds_a_live_quorum)
 class LeaderFindsNoQuorum(Raft):
     def is_quorum(self, state, servers):
         return state.role is not Role.LEADER and super().is_quorum(state, servers)
 
 
-@stuck("HeartbeatTimeout", laws.finds_no_false_quorum)
+@stuck("HeartbeatTimeout", step_lemmas.finds_no_false_quorum)
 class LeaderAlwaysFindsAQuorum(Raft):
     def is_quorum(self, state, servers):
         return state.role is Role.LEADER or super().is_quorum(state, servers)
 
 
-@stuck("Restart", laws.restarts_as_follower)
+@stuck("Restart", step_lemmas.restarts_as_follower)
 class RestartsWithALeader(Raft):
     def start(self, server, disk=core.EMPTY_DISK):
         return replace(super().start(server, disk), leader_id=disk.voted_for)
@@ -180,50 +180,50 @@ class RestartsWithALeader(Raft):
 # A leader lasts, and requests hang
 
 
-@stuck("AppendEntriesResponse", laws.commits_in_time)
+@stuck("AppendEntriesResponse", step_lemmas.commits_in_time)
 class WaitsForFailedVoters(Raft):
     def index_held_by_quorum(self, state):
         return min(state.match_index[voter] for voter in self.configuration(state).all_voters)
 
 
-@stuck("HeartbeatTimeout", laws.entries_describe_the_log)
+@stuck("HeartbeatTimeout", step_lemmas.entries_describe_the_log)
 class HidesItsCommitIndex(Raft):
     def send_append_or_snapshot(self, leader, follower):
         return super().send_append_or_snapshot(replace(leader, commit_index=0), follower)
 
 
-@stuck("HeartbeatTimeout", laws.sends_heartbeats)
+@stuck("HeartbeatTimeout", step_lemmas.sends_heartbeats)
 class ForgetsLearners(Raft):
     def broadcast(self, leader):
         return tuple(send for send in super().broadcast(leader) if send.to in self.configuration(leader).all_voters)
 
 
-@stuck("AppendEntriesResponse", laws.rejections_back_off)
+@stuck("AppendEntriesResponse", step_lemmas.rejections_back_off)
 class RetriesTheSameIndex(Raft):
     def next_index_after_rejection(self, state, response):
         return response.index + 1
 
 
-@stuck("InstallSnapshot", laws.commit_index_grows)
+@stuck("InstallSnapshot", step_lemmas.commit_index_grows)
 class NeverRestores(Raft):
     def order_outputs(self, writes, others):
         return (*writes, *(each for each in others if not isinstance(each, core.Restore)))
 
 
-@stuck("Compact", laws.remembers_its_leader)
+@stuck("Compact", step_lemmas.remembers_its_leader)
 class ForgetsItsLeader(Raft):
     def handle_compact(self, state, request):
         return super().handle_compact(state if state.role is Role.LEADER else replace(state, leader_id=None), request)
 
 
-@stuck("ClientRequest", laws.appends_changes)
+@stuck("ClientRequest", step_lemmas.appends_changes)
 class RemovesNobody(Raft):
     def configuration_after(self, state, change):
         removes = isinstance(change, core.Change) and change.to is core.Membership.REMOVED
         return None if removes else super().configuration_after(state, change)
 
 
-@stuck("HeartbeatTimeout", laws.confirms_reads)
+@stuck("HeartbeatTimeout", step_lemmas.confirms_reads)
 class ReadOutlivesAChange(Raft):
     """An earlier version of the core: only a new answer confirms a read."""
 
@@ -233,20 +233,20 @@ class ReadOutlivesAChange(Raft):
         return super().handle_heartbeat_timeout(state)
 
 
-@stuck("TransferLeadership", laws.starts_transfers)
+@stuck("TransferLeadership", step_lemmas.starts_transfers)
 class NeverTransfers(Raft):
     def may_take_over(self, state, follower):
         return False
 
 
-@stuck("TransferLeadership", laws.appends_on_request)
+@stuck("TransferLeadership", step_lemmas.appends_on_request)
 class AppendsToSpoilATransfer(Raft):
     def handle_transfer_leadership(self, state, request):
         appended = self.replicate(state, None) if state.role is Role.LEADER else Step(state)
         return Step(appended.state, super().handle_transfer_leadership(state, request).outputs)
 
 
-@stuck("RequestVoteResponse", laws.leaders_know_themselves)
+@stuck("RequestVoteResponse", step_lemmas.leaders_know_themselves)
 class LeadsWithoutKnowingIt(Raft):
     """Its driver would hold back the requests of its own clients."""
 
@@ -254,7 +254,7 @@ class LeadsWithoutKnowingIt(Raft):
         return replace(super().with_followers(leader, id_count), leader_id=None)
 
 
-@stuck("TransferLeadership", laws.transfers_on_request)
+@stuck("TransferLeadership", step_lemmas.transfers_on_request)
 class TransfersToEveryone(Raft):
     def handle_transfer_leadership(self, state, request):
         if state.role is not Role.LEADER:
@@ -265,7 +265,7 @@ class TransfersToEveryone(Raft):
 # Rules whose messages a driver refuses
 
 
-@stuck("ReadRequest", laws.keeps_only_current_reads)
+@stuck("ReadRequest", step_lemmas.keeps_only_current_reads)
 class LeaksPendingReads(Raft):
     def start_read(self, state, origin, request_id):
         after, outputs = super().start_read(state, origin, request_id)
@@ -273,7 +273,7 @@ class LeaksPendingReads(Raft):
         return Step(replace(after, pending_reads=(*after.pending_reads, leak)), outputs)
 
 
-@stuck("AppendEntries", laws.sends_plausible_numbers)
+@stuck("AppendEntries", step_lemmas.sends_plausible_numbers)
 class RejectsWithAnImplausibleTerm(Raft):
     def conflict_hint(self, log, prev_log_index):
         index, term = super().conflict_hint(log, prev_log_index)
@@ -288,31 +288,31 @@ class ChangesItsResponses(Raft):
         return Step(after, (Send(leader, self.changed_response(outputs[0].message, request)), *outputs[1:]))
 
 
-@stuck("AppendEntries", laws.sends_plausible_numbers)
+@stuck("AppendEntries", step_lemmas.sends_plausible_numbers)
 class SaysNoConflict(ChangesItsResponses):
     def changed_response(self, response, request):
         return replace(response, conflict_index=2**63 - 1) if response.success else response
 
 
-@stuck("AppendEntries", laws.sends_plausible_numbers)
+@stuck("AppendEntries", step_lemmas.sends_plausible_numbers)
 class SaysNoConflictByMinusOne(ChangesItsResponses):
     def changed_response(self, response, request):
         return replace(response, conflict_term=-1) if response.success else response
 
 
-@stuck("AppendEntries", laws.sends_no_future_round)
+@stuck("AppendEntries", step_lemmas.sends_no_future_round)
 class AnswersTheNextRound(ChangesItsResponses):
     def changed_response(self, response, request):
         return replace(response, read_round=request.read_round + 1)
 
 
-@stuck("TransferLeadership", laws.sends_no_future_round)
+@stuck("TransferLeadership", step_lemmas.sends_no_future_round)
 class AnnouncesTheNextRound(Raft):
     def send_append_or_snapshot(self, leader, follower):
         return super().send_append_or_snapshot(replace(leader, read_round=leader.read_round + 1), follower)
 
 
-@stuck("ReadRequest", laws.sends_plausible_numbers)
+@stuck("ReadRequest", step_lemmas.sends_plausible_numbers)
 class SkipsManyRounds(Raft):
     """No single step exceeds the limit from a small state, but a few hundred reads do."""
 
@@ -320,7 +320,7 @@ class SkipsManyRounds(Raft):
         return super().start_read(replace(state, read_round=state.read_round + 2**42), origin, request_id)
 
 
-@stuck("ReadIndexRequest", laws.sends_no_future_read_index)
+@stuck("ReadIndexRequest", step_lemmas.sends_no_future_read_index)
 class SendsAProvisionalReadIndex(Raft):
     """The follower's driver drops the real response, so the read waits for further writes."""
 
@@ -334,7 +334,7 @@ class TimeoutWithDeadline(core.TimeoutNow, frozen=True):
     deadline: int | None = None
 
 
-@stuck("TransferLeadership", laws.sends_plausible_numbers)
+@stuck("TransferLeadership", step_lemmas.sends_plausible_numbers)
 class TransfersWithoutDeadline(Raft):
     def handle_transfer_leadership(self, state, request):
         if state.role is Role.LEADER and request.target != state.id and self.may_take_over(state, request.target):

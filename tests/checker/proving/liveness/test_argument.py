@@ -1,4 +1,4 @@
-"""The argument is checked by Z3, it can fail, and it needs each law and each assumption."""
+"""The argument is checked by Z3, it can fail, and it needs each step lemma and each assumption."""
 
 from collections.abc import Iterable
 from graphlib import CycleError
@@ -13,8 +13,8 @@ from raftproof.proving.interpreter.terms import as_z3
 from raftproof.proving.liveness import assumptions, theorems
 from raftproof.proving.liveness.argument import tolerance, votes
 from raftproof.proving.liveness.behaviour import Server, State, server
-from raftproof.proving.liveness.step_lemmas import LAWS, SAFEGUARDS
 from raftproof.proving.liveness.logic import Claim, Lemma, RunFact, fact_of, needed_for
+from raftproof.proving.liveness.step_lemmas import SAFEGUARDS, STEP_LEMMAS
 from raftproof.proving.liveness.theorems import CONCLUSIONS, prove_theorem
 from tests.support.marks import thorough_except
 
@@ -44,12 +44,15 @@ def test_a_part_of_the_argument(name: str) -> None:
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
-NAMES = [*(law.formula.__name__ for law in LAWS if law not in SAFEGUARDS), *(fact.name for fact in ASSUMED)]
+NAMES = [
+    *(lemma.formula.__name__ for lemma in STEP_LEMMAS if lemma not in SAFEGUARDS),
+    *(fact.name for fact in ASSUMED),
+]
 
 
 @pytest.mark.parametrize("name", thorough_except(NAMES, "adopts_newer_term"))
-def test_a_law_or_an_assumption_is_needed(name: str) -> None:
-    (fact,) = (each for each in (*map(fact_of, LAWS), *ASSUMED) if each.name == name)
+def test_a_step_lemma_or_an_assumption_is_needed(name: str) -> None:
+    (fact,) = (each for each in (*map(fact_of, STEP_LEMMAS), *ASSUMED) if each.name == name)
     users = (lemma for lemma in all_lemmas() if fact in lemma.premises)
     assert any(has_counterexample([*each.hypotheses([fact]), z3.Not(each.proof.formula)]) for each in users)
 

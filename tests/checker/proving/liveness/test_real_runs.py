@@ -20,8 +20,8 @@ from raftimpl.node.limits import Limits
 from raftimpl.timers import Timers, TimerState
 from raftproof.proving.liveness import assumptions
 from raftproof.proving.liveness.argument import election, invariants, leadership, requests
-from raftproof.proving.liveness.step_lemmas import LAWS
 from raftproof.proving.liveness.logic import RUN, RunFact, fact_of
+from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS
 from raftproof.serving.torture.simulated.virtual_time import run
 from tests.checker.proving.liveness.recorded_run import DELAY, HEARTBEAT_INTERVAL, MS, RecordedRun
 from tests.impl.node.driver.cluster import TIMING, Nodes
@@ -144,13 +144,13 @@ def test_a_run_meets_the_assumptions(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_it_satisfies_the_laws_and_the_statements(seed: int) -> None:
+def test_it_satisfies_the_step_lemmas_and_the_statements(seed: int) -> None:
     statements = [
         each
         for each in vars(invariants).values()
         if isinstance(each, RunFact) and "statements" in each.function.__module__
     ]
-    assert broken(recorded(leader_fails, seed), [*map(fact_of, LAWS), *statements]) == {}
+    assert broken(recorded(leader_fails, seed), [*map(fact_of, STEP_LEMMAS), *statements]) == {}
 
 
 def test_the_timers_meet_their_assumptions_without_a_quorum() -> None:

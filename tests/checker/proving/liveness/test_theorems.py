@@ -32,13 +32,13 @@ LIVE = {
 """Mutants that are harmless, or only send too much, with the only input that reaches the changed rule."""
 
 
-def laws_of(input: str, rules: type[Raft] = Raft) -> CodeOutcome:
+def step_lemmas_of(input: str, rules: type[Raft] = Raft) -> CodeOutcome:
     return prove_theorem(rules, CodeOptions(), f"Step lemmas for {input}")
 
 
 @pytest.mark.parametrize("input", ["Restart", "CheckQuorum"])
-def test_the_core_satisfies_some_laws(input: str) -> None:
-    outcome = laws_of(input).outcome
+def test_the_core_satisfies_some_step_lemmas(input: str) -> None:
+    outcome = step_lemmas_of(input).outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
@@ -61,7 +61,7 @@ def test_the_proof_succeeds_with_other_seeds(seed: int) -> None:
 
 @pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays", "asks-one-first"))
 def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
-    outcome = laws_of(INPUT_OF[name], MUTANTS[name].variant).outcome
+    outcome = step_lemmas_of(INPUT_OF[name], MUTANTS[name].variant).outcome
     assert outcome.verdict == "refuted", outcome.detail
 
 
@@ -79,12 +79,12 @@ def sends_no_entry(entries: Entries, max_bytes: int) -> int:
 def test_the_size_of_a_batch_is_not_trusted(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (flow, raft, steps):
         monkeypatch.setattr(module, "count_within", sends_no_entry)
-    assert laws_of("HeartbeatTimeout").outcome.verdict == "refuted"
+    assert step_lemmas_of("HeartbeatTimeout").outcome.verdict == "refuted"
 
 
 @pytest.mark.parametrize("name", thorough_except(LIVE))
 def test_a_harmless_mutant_is_proved(name: str) -> None:
-    outcome = laws_of(LIVE[name], MUTANTS[name].variant).outcome
+    outcome = step_lemmas_of(LIVE[name], MUTANTS[name].variant).outcome
     assert outcome.verdict == "proved", outcome.detail
 
 
@@ -94,15 +94,15 @@ def test_a_harmless_mutant_is_proved(name: str) -> None:
     ids=lambda each: each.__name__,
 )
 def test_rules_that_can_get_stuck_are_refuted(rules: type[Raft]) -> None:
-    input, law = STUCK[rules]
-    result = laws_of(input, rules)
-    assert (result.outcome.verdict, result.outcome.detail) == ("refuted", law.text)
+    input, lemma = STUCK[rules]
+    result = step_lemmas_of(input, rules)
+    assert (result.outcome.verdict, result.outcome.detail) == ("refuted", lemma.text)
     assert result.refutation
     assert result.refutation.place.file == stuck_rules.__file__
 
 
 def test_each_safeguard_refutes_some_rules() -> None:
-    assert set(SAFEGUARDS) <= {law for _, law in STUCK.values()}
+    assert set(SAFEGUARDS) <= {lemma for _, lemma in STUCK.values()}
 
 
 def test_the_driver_admits_the_messages_of_proved_rules() -> None:
@@ -127,7 +127,7 @@ class NeverTimesOut(Raft):
 
 
 def test_rules_with_their_own_timers_are_not_proved_live() -> None:
-    assert laws_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
+    assert step_lemmas_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
     assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"
     outcome = prove_theorem(NeverTimesOut, CodeOptions(), "Stable leader").outcome
     assert (outcome.verdict, "own timers" in outcome.detail) == ("inconclusive", True)

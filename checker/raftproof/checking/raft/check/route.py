@@ -97,7 +97,7 @@ class RaftCheck:
             does not apply or gives up.
         known_deviations: The kinds of deviation that the refinement property ignores, because an earlier check of the
             same rules has already searched for their consequences.
-        own_properties: The properties that the user has defined in Python. They cannot be sent to a worker.
+        custom_properties: The properties that the user has defined in Python. They cannot be sent to a worker.
     """
 
     bounds: Bounds
@@ -110,12 +110,14 @@ class RaftCheck:
     tour: str | None = None
     fallback: Bounds | None = None
     known_deviations: tuple[KnownDeviation, ...] = ()
-    own_properties: tuple[Property, ...] = ()
+    custom_properties: tuple[Property, ...] = ()
 
     @property
     def goes_by_terms(self) -> bool:
         """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
-        if self.own_properties:  # that search reorders steps and keeps another history, which a predicate could notice
+        if (
+            self.custom_properties
+        ):  # that search reorders steps and keeps another history, which a predicate could notice
             return False
         return self.mode is None and self.tour is None and suits_terms(self.bounds, self.properties)
 
@@ -169,7 +171,7 @@ def new_check(
     names = [checked.name for checked in select_properties(available, only)]
     if variant:
         names.append(DIFFERS)
-    return RaftCheck(bounds, variant, tuple(names), mode, symmetry, code_of(variant), own_properties=own)
+    return RaftCheck(bounds, variant, tuple(names), mode, symmetry, code_of(variant), custom_properties=own)
 
 
 @checks_arguments
@@ -480,7 +482,7 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
     wanted = set(problem.properties)
     if has_fixed_members(rules):
         wanted -= {situation.property.name for situation in reachability_of_changes(bounds.servers)}
-    return [*problem.own_properties, *(checked for checked in known if checked.name in wanted)]
+    return [*problem.custom_properties, *(checked for checked in known if checked.name in wanted)]
 
 
 # 5. Searches

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, get_args
 from raftimpl.core import types as core
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.features import FEATURES, MIN_SERVERS, PAIRS
-from raftproof.checking.raft.process import Crash, ModelNode, RaftProcess, members_in, whole, without_own_fields
+from raftproof.checking.raft.process import Crash, ModelNode, RaftProcess, members_in, whole, without_custom_fields
 from raftproof.model import Deliver
 
 ROLES = (*(role.value for role in core.Role), "learner", "joining server", "outgoing voter", "removed server")
@@ -167,7 +167,7 @@ def kind_and_term(server: core.ServerState, input: Any) -> tuple[str, str]:
     if not isinstance(input, Deliver):
         return "Change" if isinstance(input, core.ClientRequest) and input.change else type(input).__name__, ""
     message: Any = input.message
-    kind = type(without_own_fields(message)).__name__
+    kind = type(without_custom_fields(message)).__name__
     if message.term == server.current_term:
         return kind, "the same"
     return kind, "an older" if message.term < server.current_term else "a newer"

@@ -16,7 +16,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.labels import BOOKKEEPING, RaftLabels
-from raftproof.checking.raft.process import sends_of, without_own_fields
+from raftproof.checking.raft.process import sends_of, without_custom_fields
 from raftproof.common.wording import listed
 
 LABELS = RaftLabels()
@@ -119,10 +119,10 @@ def outcome_of(take_step: StepFunction, rules: Raft) -> StepOrError:
     try:
         state, outputs = take_step(rules)
         plain = [
-            core.Send(output.to, without_own_fields(output.message)) if isinstance(output, core.Send) else output
+            core.Send(output.to, without_custom_fields(output.message)) if isinstance(output, core.Send) else output
             for output in outputs
         ]
-        return core.Step(without_own_fields(state), tuple(sorted(plain, key=lambda output: type(output).__name__)))
+        return core.Step(without_custom_fields(state), tuple(sorted(plain, key=lambda output: type(output).__name__)))
     except Exception as error:
         return describe(error)
 

@@ -66,7 +66,7 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
         *contract_properties(bounds),
         *([derived_state_property(bounds, variant)] if variant else []),
     )
-    return tuple(each for each in every if not (bounds.has_own_quorums and each.name in ABOUT_MAJORITIES))
+    return tuple(each for each in every if not (bounds.has_custom_quorums and each.name in ABOUT_MAJORITIES))
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:

@@ -25,7 +25,7 @@ from raftproof.checking.raft.process import (
     has_majorities,
     members_in,
     whole,
-    without_own_fields,
+    without_custom_fields,
 )
 from raftproof.common.wording import counted
 from raftproof.model import Deliver, Property, always_step
@@ -149,7 +149,7 @@ def has_won_pre_vote(call: CoreCall) -> bool:
     """Return whether the server has the pre-votes of a quorum, counting its own and any that it is just receiving."""
     before = call.before.server
     granted: set[int | None] = {before.id}
-    is_granted = without_own_fields(call.input) == core.PreVoteResponse(before.current_term, True)
+    is_granted = without_custom_fields(call.input) == core.PreVoteResponse(before.current_term, True)
     if before.role is core.Role.PRE_CANDIDATE and is_granted:
         granted |= {call.sender, *before.votes_granted}
     return has_majorities(granted, call.members)

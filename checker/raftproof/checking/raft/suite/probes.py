@@ -36,7 +36,7 @@ from raftproof.checking.raft.process import (
     at_rest,
     command,
     core_input,
-    without_own_fields,
+    without_custom_fields,
 )
 from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.properties.refinement import NAME
@@ -173,7 +173,7 @@ class Probe:
         actual = answer_of(self._changed, node, input)
         if not (self._has_called_changed_rule or self._has_changed_attribute):
             return None
-        kind = type(without_own_fields(input.message) if isinstance(input, Deliver) else input)
+        kind = type(without_custom_fields(input.message) if isinstance(input, Deliver) else input)
         self._clues.reaching.add(kind)
         expected = answer_of(self._standard, node, input)
         parts = () if actual == expected else differing_parts(actual, expected)
@@ -244,7 +244,7 @@ def differing_parts(actual: core.Step | None, expected: core.Step | None) -> tup
 
 
 def plain_output(output: core.Output) -> core.Output:
-    return core.Send(output.to, without_own_fields(output.message)) if isinstance(output, core.Send) else output
+    return core.Send(output.to, without_custom_fields(output.message)) if isinstance(output, core.Send) else output
 
 
 class ProbeRounds(SampledRounds):

@@ -153,7 +153,7 @@ def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: Rep
 def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> list[str]:
     """Return the rows that limit the meaning of the verdict in ways that the bounds do not show."""
     rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(options.variant)) else []
-    if bounds and bounds.has_own_quorums:
+    if bounds and bounds.has_custom_quorums:
         rows += row("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
     if bounds and (result.counterexample or not options.title_bounds):  # otherwise the title has just said this
         rows += row("note", lifting_text(bounds, checked_names(result)))

@@ -1,4 +1,4 @@
-"""The catalogue of all duties, and the laws (step lemmas) of the liveness proof that no duty corresponds to."""
+"""The catalogue of all duties, and the step lemmas of the liveness proof that no duty corresponds to."""
 
 from collections.abc import Mapping
 
@@ -24,8 +24,8 @@ COMMON_DUTIES = (
 )
 """The duties that very different designs have in common. The templates and `raftproof.testing` promise them."""
 
-LAWS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
-    "A guard or a safety property checks the law already.": (
+STEP_LEMMAS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
+    "A guard or a safety property checks the step lemma already.": (
         "log_is_well_formed",
         "restarts_as_follower",
         "campaigns_once_a_term",
@@ -45,7 +45,7 @@ LAWS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
         "commit_index_grows",
         "leaves_joint_consensus",
     ),
-    "The law is about fields of our own core that no step of an adapter reports.": (
+    "The step lemma is about fields of our own core that no step of an adapter reports.": (
         "leader_is_well_formed",
         "leaders_know_themselves",
         "sends_no_future_round",
@@ -54,11 +54,11 @@ LAWS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
         "forwards_unchanged",
         "keeps_only_current_reads",
     ),
-    "The law states a choice of our own core, and correct libraries choose otherwise.": (
+    "The step lemma states a choice of our own core, and correct libraries choose otherwise.": (
         "members_move_forward",  # libraries may add a removed server again
         "restarts_with_its_members",  # libraries may send a change before they have written it
         "votes_only_on_request",  # libraries may record the leader as their vote
         "appends_on_request",  # libraries may append entries for reads and sessions
     ),
 }
-"""The laws in `raftproof.proving.liveness.step_lemmas` that have no corresponding duty, grouped by the reason."""
+"""The step lemmas in `raftproof.proving.liveness.step_lemmas` that have no duty, grouped by the reason."""

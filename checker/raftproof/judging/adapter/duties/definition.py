@@ -56,7 +56,7 @@ class Duty:
         inputs: The inputs at which the duty can fall due. If empty, it can fall due at any input.
         neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
         source: Where the Raft paper or the thesis demands the duty.
-        laws: The laws of our liveness proof that the duty stands for.
+        step_lemmas: The step lemmas of our liveness proof that the duty stands for.
         waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.
     """
 
@@ -65,7 +65,7 @@ class Duty:
     inputs: Collection[Input]
     neglect: str
     source: str
-    laws: tuple[str, ...]
+    step_lemmas: tuple[str, ...]
     waits_for_disk: bool
 
     @cached_property
@@ -83,8 +83,8 @@ def duty(
     *inputs: Input,
     neglect: str,
     source: str,
-    laws: tuple[str, ...] = (),
+    step_lemmas: tuple[str, ...] = (),
     waits_for_disk: bool = True,
 ) -> Callable[[Rule], Duty]:
     """Return a decorator that turns a rule into a `Duty`. The arguments become the attributes of the duty."""
-    return lambda rule: Duty(rule, subject, inputs, neglect, source, laws, waits_for_disk)
+    return lambda rule: Duty(rule, subject, inputs, neglect, source, step_lemmas, waits_for_disk)

@@ -17,7 +17,7 @@ AWAITED_VOTE = {"pre-candidate": msg.PreVoteResponse, "candidate": msg.RequestVo
     "timeout",
     neglect="does not campaign at its election timeout",
     source="Figure 2",
-    laws=("campaigns_when_it_must",),
+    step_lemmas=("campaigns_when_it_must",),
 )
 def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
     """A voter whose election timer expires begins a campaign."""
@@ -30,7 +30,7 @@ def campaign_at_timeout(turn: Turn) -> Iterator[Due]:
     "other",
     neglect="begins a campaign without an election timeout or a transfer",
     source="Figure 2",
-    laws=("advances_for_a_reason",),
+    step_lemmas=("advances_for_a_reason",),
 )
 def campaign_for_a_reason(turn: Turn) -> Iterator[Due]:
     """A voter campaigns only at an election timeout, or because its leader asks it to."""
@@ -74,7 +74,7 @@ def apply_changes_before_campaigning(turn: Turn) -> Iterator[Due]:
     "other",
     neglect="campaigns without asking server {peer}, which is a voter",
     source="Figure 2",
-    laws=("campaigns_when_it_must",),
+    step_lemmas=("campaigns_when_it_must",),
 )
 def ask_all_voters(turn: Turn) -> Iterator[Due]:
     """A server that campaigns asks every other voter."""
@@ -89,7 +89,7 @@ def ask_all_voters(turn: Turn) -> Iterator[Due]:
     *VOTES,
     neglect="does not advance, although a quorum has granted its requests",
     source="Figure 2",
-    laws=("counts_votes",),
+    step_lemmas=("counts_votes",),
 )
 def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     """With the votes of a quorum, a candidate becomes leader; with their pre-votes, a pre-candidate a candidate."""
@@ -105,7 +105,7 @@ def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     msg.PreVoteResponse,
     neglect="enters a new term, although no quorum has granted it a pre-vote in this round",
     source="thesis 9.6",
-    laws=("waits_for_a_quorum", "counts_only_granted_pre_votes"),
+    step_lemmas=("waits_for_a_quorum", "counts_only_granted_pre_votes"),
 )
 def wait_for_pre_votes(turn: Turn) -> Iterator[Due]:
     """A pre-candidate becomes a candidate only with the pre-votes of a quorum, all received since it has asked."""
@@ -124,7 +124,7 @@ def wait_for_pre_votes(turn: Turn) -> Iterator[Due]:
     "read",
     neglect="gives up a campaign that it can still win",
     source="Figure 2",
-    laws=("counts_votes",),
+    step_lemmas=("counts_votes",),
 )
 def keep_campaigning(turn: Turn) -> Iterator[Due]:
     """A campaign goes on until it is decided, a leader or a newer term appears, or the election timer expires."""
@@ -165,7 +165,7 @@ def grants_vote(turn: Turn) -> bool:
     *VOTE_REQUESTS,
     neglect="does not grant the request of server {peer}, although its vote is free and it has no leader",
     source="Figure 2",
-    laws=("grants_its_vote",),
+    step_lemmas=("grants_its_vote",),
 )
 def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
     """A voter without a leader grants its free vote, or a pre-vote, to a voter whose log is up to date."""
@@ -179,7 +179,7 @@ def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
     *VOTE_REQUESTS,
     neglect="does not grant the request of server {peer}, which takes it for a voter",
     source="thesis 4.1",
-    laws=("grants_its_vote",),
+    step_lemmas=("grants_its_vote",),
 )
 def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
     """A learner or a new server grants its vote like a voter, because it may not know yet that it has become one."""
@@ -193,7 +193,7 @@ def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
     *VOTE_REQUESTS,
     neglect="does not grant the request of server {peer}, of whose addition it has not heard",
     source="thesis 4.1",
-    laws=("grants_its_vote",),
+    step_lemmas=("grants_its_vote",),
 )
 def vote_for_an_unknown_server(turn: Turn) -> Iterator[Due]:
     """A voter grants its vote also to a server that its log does not name yet."""
@@ -229,7 +229,7 @@ def ignore_disruptive_servers(turn: Turn) -> Iterator[Due]:
     *VOTES,
     neglect="does not adopt the newer term of server {peer}",
     source="Figure 2",
-    laws=("adopts_newer_term",),
+    step_lemmas=("adopts_newer_term",),
 )
 def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     """A server adopts the newer term of a leader, and that of a response which it is waiting for."""
@@ -247,7 +247,7 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     msg.Heartbeat,
     neglect="does not tell server {peer}, a leader of an older term, that it is deposed",
     source="Figure 2",
-    laws=("follows_its_leader",),
+    step_lemmas=("follows_its_leader",),
 )
 def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
     """A server answers a leader of an older term with its own term."""
@@ -260,7 +260,7 @@ def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
     msg.PreVote,
     neglect="does not tell server {peer}, a pre-candidate of an older term, the newer term",
     source="thesis 9.6",
-    laws=("tells_an_old_candidate",),
+    step_lemmas=("tells_an_old_candidate",),
 )
 def answer_an_old_candidate(turn: Turn) -> Iterator[Due]:
     """A server without a leader answers a request for a pre-vote in an older term with its own term."""

@@ -18,7 +18,7 @@ STUCK_ROUNDS = 4
     msg.Heartbeat,
     neglect="does not follow and answer its leader, server {peer}",
     source="Figure 2",
-    laws=("follows_its_leader",),
+    step_lemmas=("follows_its_leader",),
 )
 def follow_the_leader(turn: Turn) -> Iterator[Due]:
     """A member that hears the leader of its term, or of a newer one, becomes its follower and answers."""
@@ -33,7 +33,7 @@ def follow_the_leader(turn: Turn) -> Iterator[Due]:
     msg.Heartbeat,
     neglect="does not follow and answer its leader, server {peer}, of whose addition it has not heard",
     source="thesis 4.1",
-    laws=("follows_its_leader",),
+    step_lemmas=("follows_its_leader",),
 )
 def follow_an_unknown_leader(turn: Turn) -> Iterator[Due]:
     """A server follows and answers also a leader that its log does not name yet."""
@@ -46,7 +46,7 @@ def follow_an_unknown_leader(turn: Turn) -> Iterator[Due]:
     msg.AppendEntries,
     neglect="acknowledges less than server {peer} has sent",
     source="Figure 2",
-    laws=("responses_answer_entries",),
+    step_lemmas=("responses_answer_entries",),
 )
 def acknowledge_all_entries(turn: Turn) -> Iterator[Due]:
     """A follower that accepts entries acknowledges all of them."""
@@ -90,7 +90,7 @@ def begin_with_a_no_op(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect="sends server {peer} the same or later entries again, although it has rejected them",
     source="Figure 2",
-    laws=("rejections_back_off", "keeps_backing_off", "heartbeats_probe"),
+    step_lemmas=("rejections_back_off", "keeps_backing_off", "heartbeats_probe"),
 )
 def back_off(turn: Turn) -> Iterator[Due]:
     """When a follower has rejected the latest entries, the leader continues with earlier ones, or with a snapshot."""
@@ -107,7 +107,7 @@ def back_off(turn: Turn) -> Iterator[Due]:
     "tick",
     neglect=f"brings server {{peer}} no further in {STUCK_ROUNDS} heartbeat rounds in which no message is lost",
     source="Figure 2",
-    laws=("heartbeats_send_entries", "acknowledgements_end_probes", "stays_aligned", "accepts_entries"),
+    step_lemmas=("heartbeats_send_entries", "acknowledgements_end_probes", "stays_aligned", "accepts_entries"),
 )
 def replicate_in_time(turn: Turn) -> Iterator[Due]:
     """While no message is lost, a member that lacks entries or the commit index keeps getting closer to its leader."""
@@ -124,7 +124,7 @@ def replicate_in_time(turn: Turn) -> Iterator[Due]:
     "tick",
     neglect="does not commit an entry of its term that a quorum has acknowledged",
     source="Figure 2",
-    laws=("commits_in_time", "tracks_match_index"),
+    step_lemmas=("commits_in_time", "tracks_match_index"),
 )
 def commit_in_time(turn: Turn) -> Iterator[Due]:
     """A leader commits an entry of its term that a quorum has acknowledged, at the latest at its next heartbeat."""

@@ -30,7 +30,7 @@ def appends_soon(turn: Turn, peer: str | None = None) -> Due:
     "propose",
     neglect="leads and is idle, but does not append a write",
     source="Figure 2",
-    laws=("appends_writes",),
+    step_lemmas=("appends_writes",),
 )
 def append_writes(turn: Turn) -> Iterator[Due]:
     """An idle leader appends a client's write, at the latest after two heartbeat rounds."""
@@ -75,7 +75,7 @@ def forwards_request(turn: Turn) -> Iterator[Due]:
     "propose",
     neglect="does not forward a write to its leader, server {peer}",
     source="thesis 6.2",
-    laws=("forwards_requests", "remembers_its_leader"),
+    step_lemmas=("forwards_requests", "remembers_its_leader"),
 )
 def forward_writes(turn: Turn) -> Iterator[Due]:
     """A follower forwards a client's write to its leader."""
@@ -87,7 +87,7 @@ def forward_writes(turn: Turn) -> Iterator[Due]:
     msg.Other,
     neglect="leads and is idle, but does not append the write that server {peer} has forwarded",
     source="thesis 6.2",
-    laws=("appends_writes",),
+    step_lemmas=("appends_writes",),
 )
 def append_forwarded_writes(turn: Turn) -> Iterator[Due]:
     """An idle leader appends a write that a follower has forwarded in its term."""
@@ -131,7 +131,7 @@ def is_plain_change(turn: Turn) -> bool:
     "change_voters",
     neglect="leads and is idle, but does not accept a membership change",
     source="thesis 4.1",
-    laws=("appends_changes",),
+    step_lemmas=("appends_changes",),
 )
 def accept_a_change(turn: Turn) -> Iterator[Due]:
     """An idle leader whose members are up to date accepts a change that adds, promotes or removes another server."""
@@ -151,7 +151,7 @@ def accept_a_change(turn: Turn) -> Iterator[Due]:
     "read",
     neglect="does not forward a read to its leader, server {peer}",
     source="thesis 6.4",
-    laws=("forwards_requests",),
+    step_lemmas=("forwards_requests",),
 )
 def forward_reads(turn: Turn) -> Iterator[Due]:
     """A follower asks its leader for the index of a client's read."""
@@ -174,7 +174,7 @@ LOST_READ = f"at server {{peer}} is neither answered nor refused after {READ_ROU
     "leader",
     neglect=f"stays leader, but a read {LOST_READ}",
     source="thesis 6.4",
-    laws=("starts_reads", "keeps_reads", "confirms_reads", "answers_reads", "rounds_grow"),
+    step_lemmas=("starts_reads", "keeps_reads", "confirms_reads", "answers_reads", "rounds_grow"),
 )
 def serve_reads(turn: Turn) -> Iterator[Due]:
     """A read that reaches a leader is answered or refused, if the leader stays in office and a quorum answers it."""
@@ -185,7 +185,7 @@ def serve_reads(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect=f"stays leader, but a read that came before its first commit {LOST_READ}",
     source="thesis 6.4",
-    laws=("starts_reads",),
+    step_lemmas=("starts_reads",),
 )
 def serve_early_reads(turn: Turn) -> Iterator[Due]:
     """A new leader keeps a read until it has committed an entry of its term, or refuses the read."""

@@ -16,7 +16,7 @@ QUORUM_CHECK_TIMEOUTS = 2
     "tick",
     neglect="does not campaign, although its longest election timeout has passed without a leader",
     source="Figure 2",
-    laws=("keeps_the_timer",),
+    step_lemmas=("keeps_the_timer",),
 )
 def time_out(turn: Turn) -> Iterator[Due]:
     """A voter campaigns when the election timeout has passed without a leader's message, a vote or a new term."""
@@ -35,7 +35,7 @@ def waits_since(reset: RunTime | None, turn: Turn) -> Iterator[Due]:
     "tick",
     neglect="campaigns, although it has heard its leader, server {peer}, within the shortest election timeout",
     source="Figure 2",
-    laws=("follows_its_leader",),
+    step_lemmas=("follows_its_leader",),
 )
 def wait_after_a_heartbeat(turn: Turn) -> Iterator[Due]:
     """Each message of its leader resets a follower's election timer."""
@@ -62,7 +62,7 @@ def wait_after_a_vote(turn: Turn) -> Iterator[Due]:
     "tick",
     neglect="leads, but sends nothing to server {peer}",
     source="Figure 2",
-    laws=("sends_heartbeats",),
+    step_lemmas=("sends_heartbeats",),
 )
 def send_heartbeats(turn: Turn) -> Iterator[Due]:
     """A leader keeps sending heartbeats to every member, and more often than the shortest election timeout."""
@@ -77,7 +77,7 @@ def send_heartbeats(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect="steps down, although a quorum has just answered it",
     source="Figure 2, thesis 6.2",
-    laws=("keeps_leading", "finds_a_live_quorum"),
+    step_lemmas=("keeps_leading", "finds_a_live_quorum"),
 )
 def keep_leading(turn: Turn) -> Iterator[Due]:
     """A leader that a quorum answers stays in office, unless it learns of a newer term or hands over."""
@@ -94,7 +94,7 @@ def keep_leading(turn: Turn) -> Iterator[Due]:
     "tick",
     neglect="stays leader, although no quorum has answered it",
     source="thesis 6.2",
-    laws=("steps_down_without_quorum", "finds_no_false_quorum"),
+    step_lemmas=("steps_down_without_quorum", "finds_no_false_quorum"),
 )
 def step_down_without_a_quorum(turn: Turn) -> Iterator[Due]:
     """With CheckQuorum, a leader steps down if no quorum has answered it for an election timeout."""

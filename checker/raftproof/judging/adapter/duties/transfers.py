@@ -30,7 +30,7 @@ def forward_transfers(turn: Turn) -> Iterator[Due]:
     "transfer",
     neglect="does not hand over to server {peer}, which has its whole log",
     source=SOURCE,
-    laws=("starts_transfers",),
+    step_lemmas=("starts_transfers",),
 )
 def start_a_transfer(turn: Turn) -> Iterator[Due]:
     """An idle leader that is asked for a transfer to a voter with its whole log sends that voter TimeoutNow."""
@@ -97,7 +97,7 @@ def transfer_only_to_voters(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect="hands over to server {peer}, although nobody has asked for that",
     source=SOURCE,
-    laws=("transfers_on_request",),
+    step_lemmas=("transfers_on_request",),
 )
 def transfer_only_on_request(turn: Turn) -> Iterator[Due]:
     """A leader that stays a voter sends TimeoutNow only to the target of a transfer."""
@@ -109,7 +109,7 @@ def transfer_only_on_request(turn: Turn) -> Iterator[Due]:
     "leader",
     neglect="hands over to server {peer}, which lacks some of its entries",
     source=SOURCE,
-    laws=("starts_transfers",),
+    step_lemmas=("starts_transfers",),
 )
 def transfer_only_when_ready(turn: Turn) -> Iterator[Due]:
     """A leader sends TimeoutNow only to a server that has its whole log."""
@@ -124,7 +124,7 @@ def transfer_only_when_ready(turn: Turn) -> Iterator[Due]:
     msg.TimeoutNow,
     neglect="does not start an election, although its leader, server {peer}, has handed over",
     source=SOURCE,
-    laws=("takes_over",),
+    step_lemmas=("takes_over",),
 )
 def take_over(turn: Turn) -> Iterator[Due]:
     """A follower that gets TimeoutNow from its leader starts an election at once, without asking for pre-votes."""

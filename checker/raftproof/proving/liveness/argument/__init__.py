@@ -1,4 +1,4 @@
-"""The lemmas that derive liveness from the laws and assumptions. `logic` checks them, so they need not be trusted.
+"""Derives liveness from the step lemmas and the assumptions. `logic` checks these lemmas, so they need not be trusted.
 
 - `invariants`: facts about all runs.
 - `votes`: a fair round of votes succeeds. `election`: an undisturbed candidate has such rounds.

@@ -3,8 +3,7 @@
 from functools import partial
 
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import invariants, replication
 from raftproof.proving.liveness.argument.replication import (
     LEADER,
@@ -78,8 +77,8 @@ def leader_commits(k: State) -> Claim:
             assumptions.times_are_positive,
             invariants.entries_stay,
             invariants.step_invariants_hold,
-            laws.leader_is_well_formed,
-            laws.log_is_well_formed,
+            step_lemmas.leader_is_well_formed,
+            step_lemmas.log_is_well_formed,
         ],
     )
 
@@ -104,8 +103,8 @@ def accepted_entries_commit(k: Step, index: Number) -> Claim:
             replication.leader_keeps_its_members,
             replication.match_index_grows,
             replication.members_answer,
-            laws.accepts_entries,
-            laws.entries_describe_the_log,
+            step_lemmas.accepts_entries,
+            step_lemmas.entries_describe_the_log,
         ],
     )
 
@@ -131,10 +130,10 @@ def members_learn_commits(k: State, p: Server, index: Number) -> Claim:
             assumptions.no_crashes,
             assumptions.times_are_positive,
             invariants.commit_indexes_grow,
-            laws.accepts_entries,
-            laws.entries_describe_the_log,
-            laws.only_leaders_replicate,
-            laws.tracks_match_index,
+            step_lemmas.accepts_entries,
+            step_lemmas.entries_describe_the_log,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.tracks_match_index,
         ],
     )
 
@@ -177,10 +176,10 @@ def new_entries_are_its_own(k: State, index: Number) -> Claim:
             replication.leader_leads,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.follows_its_leader,
-            laws.keeps_its_entries,
-            laws.leader_is_well_formed,
-            laws.log_is_well_formed,
+            step_lemmas.follows_its_leader,
+            step_lemmas.keeps_its_entries,
+            step_lemmas.leader_is_well_formed,
+            step_lemmas.log_is_well_formed,
         ],
     )
 
@@ -191,7 +190,7 @@ def leader_may_change(k: State) -> Claim:
     now = leader(k)
     return Claim(
         [k >= full_replication(SETTLED)],
-        laws.may_change(now),
+        step_lemmas.may_change(now),
         numbers=[now.commit_index],
         by=[
             leader_commits,
@@ -200,8 +199,8 @@ def leader_may_change(k: State) -> Claim:
             new_entries_are_its_own,
             assumptions.times_are_positive,
             invariants.commit_indexes_grow,
-            laws.leader_is_well_formed,
-            laws.log_is_well_formed,
+            step_lemmas.leader_is_well_formed,
+            step_lemmas.log_is_well_formed,
         ],
     )
 
@@ -219,7 +218,7 @@ def joint_consensus_ends() -> Claim:
             replication.beats_reach_members,
             replication.leader_keeps_its_members,
             leader_may_change,
-            laws.leaves_joint_consensus,
+            step_lemmas.leaves_joint_consensus,
         ],
     )
 
@@ -243,7 +242,7 @@ def log_rests(j: State, k: State) -> Claim:
         by=[
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.appends_on_request,
+            step_lemmas.appends_on_request,
             replication.leader_keeps_its_members,
             replication.leader_leads,
         ],
@@ -264,7 +263,7 @@ def members_get_the_whole_log(j: State, k: State, p: Server) -> Claim:
         by=[
             log_rests,
             members_catch_up,
-            laws.leader_is_well_formed,
+            step_lemmas.leader_is_well_formed,
             replication.leader_leads,
             replication.match_index_grows,
             replication.members_settle,

@@ -5,8 +5,7 @@ Only the candidate acts. It learns the terms of its voters; and if it knew them 
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import invariants, votes
 from raftproof.proving.liveness.assumptions import (
     DELAY,
@@ -70,7 +69,7 @@ def passive_servers_do_not_lead(start: Start, k: State, p: Server) -> Claim:
             assumptions.no_crashes,
             assumptions.nobody_leads,
             assumptions.times_are_positive,
-            laws.advances_for_a_reason,
+            step_lemmas.advances_for_a_reason,
         ],
     )
 
@@ -86,8 +85,8 @@ def passive_servers_only_answer(start: Start, k: Step) -> Claim:
         by=[
             passive_servers_do_not_lead,
             assumptions.nothing_is_in_flight,
-            laws.only_leaders_replicate,
-            laws.requests_describe_the_log,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.requests_describe_the_log,
         ],
     )
 
@@ -103,8 +102,8 @@ def passive_servers_get_no_answers(start: Start, k: Step) -> Claim:
             passive_servers_only_answer,
             assumptions.messages_are_recent,
             assumptions.nothing_is_in_flight,
-            laws.responses_answer_entries,
-            laws.votes_answer_requests,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.votes_answer_requests,
         ],
     )
 
@@ -169,7 +168,7 @@ def candidate_campaigns_once(start: Start, j: State, k: State) -> Claim:
         all_of(negation(now.campaigns), implies(now.leads, then.leads_in(now.term))),
         induction=k,
         steps=[k - 1],
-        by=[assumptions.no_crashes, assumptions.times_are_positive, laws.advances_for_a_reason],
+        by=[assumptions.no_crashes, assumptions.times_are_positive, step_lemmas.advances_for_a_reason],
     )
 
 
@@ -179,16 +178,16 @@ def candidate_keeps_its_log(start: Start, k: State, p: Server) -> Claim:
     then, now = step(start).before, candidate(start, k)
     return Claim(
         [is_alone(start, k), now.campaigns],
-        all_of(now.ends_like(then), laws.has_same_members(then, now, p)),
+        all_of(now.ends_like(then), step_lemmas.has_same_members(then, now, p)),
         induction=k,
         steps=[k - 1],
         by=[
             candidate_campaigns_once,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.follows_its_leader,
-            laws.members_move_forward,
-            laws.only_leaders_append,
+            step_lemmas.follows_its_leader,
+            step_lemmas.members_move_forward,
+            step_lemmas.only_leaders_append,
         ],
     )
 
@@ -209,8 +208,8 @@ def requests_are_early(start: Start, k: Step) -> Claim:
             candidate_keeps_its_log,
             messages_involve_the_candidate,
             assumptions.messages_are_recent,
-            laws.requests_describe_the_log,
-            laws.votes_answer_requests,
+            step_lemmas.requests_describe_the_log,
+            step_lemmas.votes_answer_requests,
         ],
     )
 
@@ -226,7 +225,7 @@ def votes_are_early(start: Start, k: Step) -> Claim:
             messages_involve_the_candidate,
             requests_are_early,
             assumptions.messages_are_recent,
-            laws.votes_answer_requests,
+            step_lemmas.votes_answer_requests,
         ],
     )
 
@@ -251,8 +250,8 @@ def entries_go_to_members(start: Start, k: Step) -> Claim:
         by=[
             assumptions.nothing_is_in_flight,
             invariants.members_stay,
-            laws.only_leaders_replicate,
-            laws.responses_answer_entries,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.responses_answer_entries,
         ],
     )
 
@@ -277,10 +276,10 @@ def logs_stay_behind(start: Start, k: State, p: Server) -> Claim:
             assumptions.no_crashes,
             assumptions.times_are_positive,
             invariants.entries_stay,
-            laws.log_ends_with_the_entries,
-            laws.only_leaders_append,
-            laws.only_leaders_replicate,
-            laws.tells_its_term,
+            step_lemmas.log_ends_with_the_entries,
+            step_lemmas.only_leaders_append,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -298,7 +297,7 @@ def only_leaders_change_logs(start: Start, j: State, k: State, p: Server) -> Cla
             passive_servers_do_not_lead,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.only_leaders_append,
+            step_lemmas.only_leaders_append,
         ],
     )
 
@@ -322,8 +321,8 @@ def only_timers_interrupt(start: Start) -> Claim:
             assumptions.leaders_are_heard,
             assumptions.messages_are_recent,
             assumptions.times_are_positive,
-            laws.follows_its_leader,
-            laws.requests_describe_the_log,
+            step_lemmas.follows_its_leader,
+            step_lemmas.requests_describe_the_log,
         ],
     )
 
@@ -354,8 +353,8 @@ def terms_come_from_the_candidate(start: Start, k: State, p: Server) -> Claim:
             assumptions.times_are_positive,
             invariants.forwarded_terms_are_old,
             invariants.terms_grow,
-            laws.advances_for_a_reason,
-            laws.tells_its_term,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -394,10 +393,10 @@ def candidate_learns_terms(start: Start, p: Server) -> Claim:
             assumptions.nothing_is_in_flight,
             assumptions.times_are_positive,
             invariants.terms_grow,
-            laws.adopts_newer_term,
-            laws.campaigns_when_it_must,
-            laws.tells_an_old_candidate,
-            laws.tells_its_term,
+            step_lemmas.adopts_newer_term,
+            step_lemmas.campaigns_when_it_must,
+            step_lemmas.tells_an_old_candidate,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -424,7 +423,7 @@ def members_are_not_newer(start: Start, k: State, p: Server) -> Claim:
             terms_come_from_the_candidate,
             assumptions.times_are_positive,
             invariants.terms_grow,
-            laws.adopts_newer_term,
+            step_lemmas.adopts_newer_term,
         ],
     )
 
@@ -446,8 +445,8 @@ def candidate_hears_no_newer_term(start: Start, k: Step) -> Claim:
             assumptions.times_are_positive,
             invariants.forwarded_terms_are_old,
             invariants.terms_grow,
-            laws.responses_answer_entries,
-            laws.tells_its_term,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -460,7 +459,7 @@ def voters_hear_no_leader(start: Start, k: State, p: Server) -> Claim:
         [is_alone(start, k), candidate(start, k).campaigns, is_other(start, p)],
         invariants.is_left_alone(start, k, p),
         steps=[source(heard)],
-        by=[candidate_campaigns_once, messages_involve_the_candidate, laws.only_leaders_replicate],
+        by=[candidate_campaigns_once, messages_involve_the_candidate, step_lemmas.only_leaders_replicate],
     )
 
 
@@ -503,7 +502,7 @@ def inputs_bring_no_newer_term(start: Start, k: Step) -> Claim:
             assumptions.times_are_positive,
             invariants.forwarded_terms_are_old,
             invariants.terms_grow,
-            laws.tells_its_term,
+            step_lemmas.tells_its_term,
         ],
     )
 

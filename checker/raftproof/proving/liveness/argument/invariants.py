@@ -4,9 +4,7 @@ from collections.abc import Callable
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
-from raftproof.proving.liveness import statements
+from raftproof.proving.liveness import assumptions, statements, step_lemmas
 from raftproof.proving.liveness.assumptions import (
     DELAY,
     HEARTBEAT_INTERVAL,
@@ -31,7 +29,7 @@ def terms_grow(j: State, k: State, p: Server) -> Claim:
         server(j, p).term <= server(k, p).term,
         induction=k,
         steps=[k - 1],
-        by=[laws.adopts_newer_term, laws.restarts_as_follower],
+        by=[step_lemmas.adopts_newer_term, step_lemmas.restarts_as_follower],
     )
 
 
@@ -44,7 +42,7 @@ def roles_do_not_return(j: State, k: State, p: Server) -> Claim:
         all_of(implies(now.is_candidate, then.is_candidate), implies(now.leads, any_of(then.leads, then.is_candidate))),
         induction=k,
         steps=[k - 1],
-        by=[terms_grow, laws.campaigns_once_a_term, laws.restarts_as_follower],
+        by=[terms_grow, step_lemmas.campaigns_once_a_term, step_lemmas.restarts_as_follower],
     )
 
 
@@ -55,19 +53,19 @@ def step_invariants_hold(k: State, p: Server, index: Number) -> Claim:
     return Claim(
         [k >= 0],
         all_of(
-            laws.is_no_stranger(state),
-            laws.knows_itself(state),
-            laws.has_only_current_reads(state),
-            laws.has_committed_in_time(state, index),
+            step_lemmas.is_no_stranger(state),
+            step_lemmas.knows_itself(state),
+            step_lemmas.has_only_current_reads(state),
+            step_lemmas.has_committed_in_time(state, index),
         ),
         induction=k,
         steps=[k - 1],
         by=[
-            laws.commits_in_time,
-            laws.restarts_as_follower,
-            laws.strangers_only_follow,
-            laws.leaders_know_themselves,
-            laws.keeps_only_current_reads,
+            step_lemmas.commits_in_time,
+            step_lemmas.restarts_as_follower,
+            step_lemmas.strangers_only_follow,
+            step_lemmas.leaders_know_themselves,
+            step_lemmas.keeps_only_current_reads,
         ],
     )
 
@@ -80,7 +78,7 @@ def leaders_are_not_older(k: State, p: Server, q: Server) -> Claim:
         server(k, q).term >= server(k, p).term,
         induction=k,
         steps=[k - 1, source(k - 1)],
-        by=[terms_grow, laws.remembers_its_leader, laws.restarts_as_follower, laws.tells_its_term],
+        by=[terms_grow, step_lemmas.remembers_its_leader, step_lemmas.restarts_as_follower, step_lemmas.tells_its_term],
     )
 
 
@@ -92,7 +90,7 @@ def forwarded_terms_are_old(k: Step) -> Claim:
         step(k).input.term <= step(k).before.term,
         steps=[source(k)],
         servers=[actor(k), step(k).sender],
-        by=[leaders_are_not_older, terms_grow, laws.forwards_unchanged],
+        by=[leaders_are_not_older, terms_grow, step_lemmas.forwards_unchanged],
     )
 
 
@@ -111,9 +109,9 @@ def leaders_forget_no_id(j: State, k: State, p: Server, q: Server) -> Claim:
         by=[
             roles_do_not_return,
             terms_grow,
-            laws.follows_its_leader,
-            laws.members_move_forward,
-            laws.restarts_as_follower,
+            step_lemmas.follows_its_leader,
+            step_lemmas.members_move_forward,
+            step_lemmas.restarts_as_follower,
         ],
     )
 
@@ -132,11 +130,11 @@ def receivers_are_listed(k: Step) -> Claim:
         by=[
             leaders_forget_no_id,
             roles_do_not_return,
-            laws.advances_for_a_reason,
-            laws.members_move_forward,
-            laws.only_leaders_replicate,
-            laws.responses_answer_entries,
-            laws.tells_its_term,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.members_move_forward,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -150,18 +148,18 @@ def core_is_restricted(k: Step, p: Server) -> Claim:
         [k >= 0],
         all_of(
             implies(gets(k, Append), step(source(k)).after.lists(actor(k))),
-            negation(laws.appends_as_stranger(now)),
+            negation(step_lemmas.appends_as_stranger(now)),
             implies(all_of(gets(k, Restart), now.before.leads), now.after.lists(actor(k))),
-            implies(is_change, laws.may_follow(now.before, now.after, p)),
+            implies(is_change, step_lemmas.may_follow(now.before, now.after, p)),
         ),
         servers=[actor(k)],
         numbers=[0],
         by=[
             receivers_are_listed,
             step_invariants_hold,
-            laws.members_move_forward,
-            laws.restarts_with_its_members,
-            laws.strangers_only_follow,
+            step_lemmas.members_move_forward,
+            step_lemmas.restarts_with_its_members,
+            step_lemmas.strangers_only_follow,
         ],
     )
 
@@ -214,9 +212,9 @@ def no_orders_arrive(k: Step) -> Claim:
         by=[
             assumptions.messages_are_recent,
             assumptions.no_more_requests,
-            laws.forwards_unchanged,
-            laws.requests_describe_the_log,
-            laws.transfers_on_request,
+            step_lemmas.forwards_unchanged,
+            step_lemmas.requests_describe_the_log,
+            step_lemmas.transfers_on_request,
         ],
     )
 
@@ -230,7 +228,7 @@ def commit_indexes_grow(j: State, k: State, p: Server) -> Claim:
         induction=k,
         steps=[k - 1],
         numbers=[0],
-        by=[assumptions.no_crashes, assumptions.times_are_positive, laws.commit_index_grows],
+        by=[assumptions.no_crashes, assumptions.times_are_positive, step_lemmas.commit_index_grows],
     )
 
 
@@ -253,7 +251,7 @@ def entries_stay(j: State, k: State, p: Server, index: Number) -> Claim:
         ),
         induction=k,
         steps=[k - 1],
-        by=[assumptions.no_crashes, assumptions.times_are_positive, laws.keeps_its_entries],
+        by=[assumptions.no_crashes, assumptions.times_are_positive, step_lemmas.keeps_its_entries],
     )
 
 
@@ -261,10 +259,10 @@ def entries_stay(j: State, k: State, p: Server, index: Number) -> Claim:
 def members_stay(j: State, k: State, p: Server, q: Server) -> Claim:
     """While a server hears no leader, its members stay, except that it may end joint consensus."""
     then, now = server(j, p), server(k, p)
-    has_left = all_of(laws.ends_joint(then, now, q), now.last_change > then.last_index)
+    has_left = all_of(step_lemmas.ends_joint(then, now, q), now.last_change > then.last_index)
     return Claim(
         [is_left_alone(j, k, p)],
-        any_of(laws.has_same_members(then, now, q), has_left),
+        any_of(step_lemmas.has_same_members(then, now, q), has_left),
         induction=k,
         steps=[k - 1],
         numbers=[0],
@@ -273,7 +271,7 @@ def members_stay(j: State, k: State, p: Server, q: Server) -> Claim:
             no_orders_arrive,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.members_move_forward,
+            step_lemmas.members_move_forward,
         ],
     )
 
@@ -290,7 +288,7 @@ def leaders_are_left_alone(j: State, k: State, p: Server) -> Claim:
         [leads_on(j, k, p)],
         all_of(server(k, p).leads_in(server(j, p).term), is_left_alone(j, k, p)),
         steps=[k - 1],
-        by=[assumptions.times_are_positive, laws.follows_its_leader],
+        by=[assumptions.times_are_positive, step_lemmas.follows_its_leader],
     )
 
 
@@ -338,8 +336,8 @@ def heartbeats_arrive(j: Step, k: State, q: Server, t: Number) -> Claim:
             assumptions.leaders_have_heartbeats,
             assumptions.messages_are_recent,
             assumptions.messages_arrive,
-            laws.members_move_forward,
-            laws.sends_heartbeats,
-            laws.tells_its_term,
+            step_lemmas.members_move_forward,
+            step_lemmas.sends_heartbeats,
+            step_lemmas.tells_its_term,
         ],
     )

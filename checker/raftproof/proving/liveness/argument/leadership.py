@@ -6,8 +6,7 @@ they ignore other candidates. It leads forever, unless it is not a voter and res
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import election, invariants
 from raftproof.proving.liveness.argument.election import candidate, is_election, is_informed, victory
 from raftproof.proving.liveness.assumptions import (
@@ -66,7 +65,7 @@ def first_victory(start: Start, k: State) -> Claim:
             assumptions.times_are_positive,
             invariants.roles_do_not_return,
             invariants.terms_grow,
-            laws.campaigns_when_it_must,
+            step_lemmas.campaigns_when_it_must,
         ],
     )
 
@@ -92,7 +91,7 @@ def victories_are_early(start: Start) -> Claim:
             election.candidate_campaigns_once,
             election.elections_end,
             election.votes_are_early,
-            laws.advances_for_a_reason,
+            step_lemmas.advances_for_a_reason,
         ],
     )
 
@@ -171,7 +170,7 @@ def calm_servers_are_passive(start: Start, k: State, p: Server) -> Claim:
             election.others_are_passive,
             election.terms_come_from_the_candidate,
             invariants.terms_grow,
-            laws.advances_for_a_reason,
+            step_lemmas.advances_for_a_reason,
         ],
     )
 
@@ -225,8 +224,8 @@ def leaders_bring_no_newer_term(start: Start, k: Step) -> Claim:
             leader_is_the_latest,
             assumptions.messages_are_recent,
             assumptions.nothing_is_in_flight,
-            laws.only_leaders_replicate,
-            laws.tells_its_term,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -254,7 +253,7 @@ def heartbeats_keep_calm(start: Start, j: Step) -> Claim:
             election.passive_servers_get_no_answers,
             invariants.forwarded_terms_are_old,
             invariants.no_orders_arrive,
-            laws.follows_its_leader,
+            step_lemmas.follows_its_leader,
         ],
     )
 
@@ -309,8 +308,8 @@ def receivers_are_calm(start: Start, k: Step) -> Claim:
             assumptions.times_are_positive,
             election.elections_end,
             election.entries_go_to_members,
-            laws.only_leaders_replicate,
-            laws.responses_answer_entries,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.responses_answer_entries,
         ],
     )
 
@@ -337,10 +336,10 @@ def leader_hears_no_newer_term(start: Start, k: Step) -> Claim:
             election.votes_are_early,
             invariants.forwarded_terms_are_old,
             invariants.no_orders_arrive,
-            laws.requests_describe_the_log,
-            laws.responses_answer_entries,
-            laws.tells_its_term,
-            laws.votes_answer_requests,
+            step_lemmas.requests_describe_the_log,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.tells_its_term,
+            step_lemmas.votes_answer_requests,
         ],
     )
 
@@ -367,8 +366,8 @@ def leader_finds_its_quorum(start: Start, k: Step) -> Claim:
             election.elections_end,
             invariants.heartbeats_arrive(victory(start), k, silent, t),
             invariants.members_stay(start, k, c, silent),
-            laws.finds_a_live_quorum,
-            laws.follows_its_leader,
+            step_lemmas.finds_a_live_quorum,
+            step_lemmas.follows_its_leader,
         ],
     )
 
@@ -384,7 +383,7 @@ def resignation(start: Start, k: Step) -> Term:
         actor(k) == actor(start),
         invariants.is_left_alone(start, k + 1, actor(start)),
         is_new,
-        laws.is_done_leading(step(k).after),
+        step_lemmas.is_done_leading(step(k).after),
     )
 
 
@@ -408,9 +407,9 @@ def established_leaders_last(start: Start) -> Claim:
             assumptions.times_are_positive,
             election.elections_end,
             invariants.no_orders_arrive,
-            laws.advances_for_a_reason,
-            laws.follows_its_leader,
-            laws.keeps_leading,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.follows_its_leader,
+            step_lemmas.keeps_leading,
         ],
     )
 
@@ -440,9 +439,9 @@ def informed_candidates_last(start: Start) -> Claim:
             invariants.members_stay(start, lost, actor(start), actor(start)),
             invariants.no_orders_arrive,
             invariants.terms_grow,
-            laws.adopts_newer_term,
-            laws.advances_for_a_reason,
-            laws.finds_a_live_quorum,
-            laws.keeps_leading,
+            step_lemmas.adopts_newer_term,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.finds_a_live_quorum,
+            step_lemmas.keeps_leading,
         ],
     )

@@ -9,9 +9,7 @@ from raftproof.proving.code.argument import OTHER, require_kept
 from raftproof.proving.code.spec_state import SpecState
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
-from raftproof.proving.liveness import statements
+from raftproof.proving.liveness import assumptions, statements, step_lemmas
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.behaviour import Server, State, Step, actor, cluster, gets, server, source, step
 from raftproof.proving.liveness.logic import Claim, Lemma, RunFact
@@ -45,11 +43,15 @@ def learners_were_never_asked(j: Step, k: State) -> Claim:
         [is_later_learner(j, k, p)],
         all_of(
             negation(gets(j, core.VoteRequest | core.TimeoutNow)),
-            implies(step(j).before.is_follower, laws.stays_out_of_elections(step(j))),
+            implies(step(j).before.is_follower, step_lemmas.stays_out_of_elections(step(j))),
         ),
         steps=[source(j)],
         servers=[p, step(j).sender],
-        by=[assumptions.learners_were_never_changed, laws.requests_describe_the_log, laws.transfers_on_request],
+        by=[
+            assumptions.learners_were_never_changed,
+            step_lemmas.requests_describe_the_log,
+            step_lemmas.transfers_on_request,
+        ],
     )
 
 
@@ -61,7 +63,7 @@ def learners_have_always_followed(j: State, k: State, p: Server) -> Claim:
         server(j, p).is_follower,
         induction=j,
         steps=[j - 1],
-        by=[learners_were_never_asked, laws.learners_wait_until_asked, laws.restarts_as_follower],
+        by=[learners_were_never_asked, step_lemmas.learners_wait_until_asked, step_lemmas.restarts_as_follower],
     )
 
 
@@ -76,10 +78,10 @@ def learners_get_no_responses(j: Step, k: State) -> Claim:
         by=[
             learners_have_always_followed,
             learners_were_never_asked,
-            laws.only_leaders_replicate,
-            laws.requests_describe_the_log,
-            laws.responses_answer_entries,
-            laws.votes_answer_requests,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.requests_describe_the_log,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.votes_answer_requests,
         ],
     )
 
@@ -102,10 +104,10 @@ def learners_have_terms_of_leaders(j: State, k: State, p: Server) -> Claim:
             learners_were_never_asked,
             invariants.forwarded_terms_are_old,
             invariants.leaders_were_elected,
-            laws.learners_wait_until_asked,
-            laws.only_leaders_replicate,
-            laws.restarts_as_follower,
-            laws.tells_its_term,
+            step_lemmas.learners_wait_until_asked,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.restarts_as_follower,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -122,6 +124,6 @@ def learners_are_not_newer(k: State, p: Server) -> Claim:
             learners_have_terms_of_leaders,
             assumptions.quorum_is_live,
             invariants.voters_know_all_leaders,
-            laws.log_is_well_formed,
+            step_lemmas.log_is_well_formed,
         ],
     )

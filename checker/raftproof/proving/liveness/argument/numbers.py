@@ -1,8 +1,7 @@
 """The lemma that all numbers in messages stay within the limit that `message_filter` needs."""
 
 from raftimpl.core import types as core
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.behaviour import Step, gets, source, step
 from raftproof.proving.liveness.logic import Claim, Lemma
@@ -22,8 +21,8 @@ def messages_are_plausible(k: Step) -> Claim:
         by=[
             assumptions.counters_stay_small,
             invariants.step_invariants_hold,
-            laws.only_leaders_replicate,
-            laws.sends_plausible_numbers,
-            laws.tells_its_term,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.sends_plausible_numbers,
+            step_lemmas.tells_its_term,
         ],
     )

@@ -5,8 +5,7 @@ The delays matter only in that old messages die out. The ranking function is in 
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import invariants, stability
 from raftproof.proving.liveness.assumptions import (
     DELAY,
@@ -69,7 +68,7 @@ def members_settle(k: State, p: Server) -> Claim:
     """Its members stay."""
     return Claim(
         [k >= SETTLED],
-        laws.has_same_members(leader(SETTLED), leader(k), p),
+        step_lemmas.has_same_members(leader(SETTLED), leader(k), p),
         steps=[k],
         by=[leader_leads, assumptions.times_are_positive, invariants.members_stay],
     )
@@ -94,8 +93,8 @@ def leader_keeps_its_members(k: Step, p: Server) -> Claim:
             assumptions.no_crashes,
             assumptions.times_are_positive,
             invariants.no_orders_arrive,
-            laws.follows_its_leader,
-            laws.members_move_forward,
+            step_lemmas.follows_its_leader,
+            step_lemmas.members_move_forward,
         ],
     )
 
@@ -113,8 +112,8 @@ def leader_has_a_live_quorum() -> Claim:
             leader_leads,
             members_settle,
             assumptions.leaders_check_their_quorum,
-            laws.finds_no_false_quorum,
-            laws.steps_down_without_quorum,
+            step_lemmas.finds_no_false_quorum,
+            step_lemmas.steps_down_without_quorum,
         ],
     )
 
@@ -150,7 +149,7 @@ def beats_reach_members(t: Number, p: Server) -> Claim:
             leader_leads,
             assumptions.leaders_have_heartbeats,
             assumptions.messages_arrive,
-            laws.sends_heartbeats,
+            step_lemmas.sends_heartbeats,
         ],
     )
 
@@ -170,9 +169,9 @@ def members_answer(k: Step) -> Claim:
             leader_keeps_its_members,
             assumptions.messages_are_recent,
             assumptions.messages_arrive,
-            laws.adopts_newer_term,
-            laws.follows_its_leader,
-            laws.tells_its_term,
+            step_lemmas.adopts_newer_term,
+            step_lemmas.follows_its_leader,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -190,7 +189,7 @@ def match_index_grows(j: State, k: State, p: Server) -> Claim:
             leader_leads(SETTLED, SETTLED),
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.tracks_match_index,
+            step_lemmas.tracks_match_index,
         ],
     )
 
@@ -216,8 +215,8 @@ def fitting_entries_are_accepted(k: Step) -> Claim:
             members_answer,
             members_settle,
             invariants.match_index_was_acknowledged,
-            laws.accepts_entries,
-            laws.entries_describe_the_log,
+            step_lemmas.accepts_entries,
+            step_lemmas.entries_describe_the_log,
         ],
     )
 
@@ -255,7 +254,7 @@ def accepted_entries_are_old(k: Step) -> Claim:
         [is_entries_arrival(k), is_stuck(sent, p), step(x).input.is_granted],
         all_of(
             step(k).input.end <= leader(sent).match_index(p),
-            laws.is_aligned(leader(sent + 1), p),
+            step_lemmas.is_aligned(leader(sent + 1), p),
             negation(gets(k, core.InstallSnapshot)),
         ),
         steps=[sent, x],
@@ -263,9 +262,9 @@ def accepted_entries_are_old(k: Step) -> Claim:
         by=[
             leader_keeps_its_members,
             members_answer,
-            laws.entries_describe_the_log,
-            laws.responses_answer_entries,
-            laws.tracks_match_index,
+            step_lemmas.entries_describe_the_log,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.tracks_match_index,
         ],
     )
 
@@ -276,7 +275,7 @@ def no_news_are_sent(k: Step, p: Server) -> Claim:
     y = arrival_of(Append, k, p)
     return Claim(
         [is_stuck(k, p), actor(k) == LEADER],
-        negation(laws.sends_news(step(k), p)),
+        negation(step_lemmas.sends_news(step(k), p)),
         steps=[y],
         by=[
             accepted_entries_are_old,
@@ -293,7 +292,7 @@ def no_snapshot_is_sent(j: State, k: Step, p: Server) -> Claim:
     y = snapshot_arrival(k, p)
     return Claim(
         [is_stuck(j, p), time(k) >= time(j) + DELAY, actor(k) == LEADER, gets(k, core.HeartbeatTimeout)],
-        laws.is_heartbeat_for(step(k), p),
+        step_lemmas.is_heartbeat_for(step(k), p),
         steps=[y, source(y)],
         by=[
             accepted_entries_are_old,
@@ -303,8 +302,8 @@ def no_snapshot_is_sent(j: State, k: Step, p: Server) -> Claim:
             assumptions.messages_are_recent,
             assumptions.snapshots_are_sent_until_they_arrive,
             assumptions.times_are_positive,
-            laws.entries_describe_the_log,
-            laws.leader_is_well_formed,
+            step_lemmas.entries_describe_the_log,
+            step_lemmas.leader_is_well_formed,
         ],
     )
 
@@ -313,9 +312,10 @@ def no_snapshot_is_sent(j: State, k: Step, p: Server) -> Claim:
 def alignment_stays(j: State, k: State, p: Server) -> Claim:
     """If next_index is at match_index, it stays there, and no probe begins."""
     return Claim(
-        [is_stuck(j, p), j <= k, laws.is_aligned(leader(j), p)],
+        [is_stuck(j, p), j <= k, step_lemmas.is_aligned(leader(j), p)],
         all_of(
-            laws.is_aligned(leader(k), p), implies(leader(k).flow(p) == PROBE_SENT, leader(j).flow(p) == PROBE_SENT)
+            step_lemmas.is_aligned(leader(k), p),
+            implies(leader(k).flow(p) == PROBE_SENT, leader(j).flow(p) == PROBE_SENT),
         ),
         induction=k,
         steps=[k - 1],
@@ -326,7 +326,7 @@ def alignment_stays(j: State, k: State, p: Server) -> Claim:
             stays_stuck,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.stays_aligned,
+            step_lemmas.stays_aligned,
         ],
     )
 
@@ -336,7 +336,7 @@ def probes_stay_open(j: State, p: Server) -> Claim:
     """Then a probe is open: otherwise a heartbeat would send the missing entries."""
     h = next_beat(j, delays=1)
     return Claim(
-        [is_stuck(j, p), laws.is_aligned(leader(j), p)],
+        [is_stuck(j, p), step_lemmas.is_aligned(leader(j), p)],
         all_of(leader(j).flow(p) == PROBE_SENT, step(h).sent(Append, p).prev_log_index <= leader(h).match_index(p)),
         steps=[h],
         numbers=[time(j) + DELAY],
@@ -347,9 +347,9 @@ def probes_stay_open(j: State, p: Server) -> Claim:
             no_snapshot_is_sent,
             stays_stuck,
             assumptions.times_are_positive,
-            laws.campaigns_once_a_term,
-            laws.counts_votes,
-            laws.heartbeats_send_entries,
+            step_lemmas.campaigns_once_a_term,
+            step_lemmas.counts_votes,
+            step_lemmas.heartbeats_send_entries,
         ],
     )
 
@@ -361,7 +361,7 @@ def never_aligned(j: State, p: Server) -> Claim:
     y = arrival_of(Append, h, p)
     return Claim(
         [is_stuck(j, p)],
-        negation(laws.is_aligned(leader(j), p)),
+        negation(step_lemmas.is_aligned(leader(j), p)),
         steps=[h, y, answer_to(y)],
         numbers=[time(j) + DELAY],
         by=[
@@ -374,7 +374,7 @@ def never_aligned(j: State, p: Server) -> Claim:
             probes_stay_open,
             stays_stuck,
             assumptions.times_are_positive,
-            laws.acknowledgements_end_probes,
+            step_lemmas.acknowledgements_end_probes,
         ],
     )
 
@@ -389,7 +389,7 @@ def acknowledgements_answer_entries(j: State, k: Step) -> Claim:
             time(k) >= time(j) + 2 * DELAY,
             actor(k) == LEADER,
             is_peer(p),
-            laws.is_acknowledged(step(k), p),
+            step_lemmas.is_acknowledged(step(k), p),
         ],
         all_of(is_entries_arrival(y), source(y) >= j, step(k).input.index == step(y).input.end),
         steps=[STABILIZATION, y, source(y)],
@@ -397,7 +397,7 @@ def acknowledgements_answer_entries(j: State, k: Step) -> Claim:
             leader_keeps_its_members,
             assumptions.messages_are_recent,
             assumptions.times_are_positive,
-            laws.responses_answer_entries,
+            step_lemmas.responses_answer_entries,
         ],
     )
 
@@ -408,7 +408,7 @@ def acknowledgements_end(j: State, k: Step, p: Server) -> Claim:
     y = source(k)
     return Claim(
         [is_stuck(j, p), time(k) >= time(j) + 2 * DELAY, actor(k) == LEADER],
-        negation(laws.is_acknowledged(step(k), p)),
+        negation(step_lemmas.is_acknowledged(step(k), p)),
         steps=[y, source(y)],
         by=[
             acknowledgements_answer_entries,
@@ -416,8 +416,8 @@ def acknowledgements_end(j: State, k: Step, p: Server) -> Claim:
             never_aligned,
             stays_stuck,
             assumptions.times_are_positive,
-            laws.entries_describe_the_log,
-            laws.tracks_match_index,
+            step_lemmas.entries_describe_the_log,
+            step_lemmas.tracks_match_index,
         ],
     )
 
@@ -430,13 +430,13 @@ def is_rejecting(j: State, k: State, p: Server) -> Term:
 def back_offs_stay(j: State, i: State, k: State, p: Server) -> Claim:
     """From then on, the leader only backs off."""
     then, now = leader(i), leader(k)
-    probes_on = all_of(laws.is_probing(now, p), now.next_index(p) <= then.next_index(p))
+    probes_on = all_of(step_lemmas.is_probing(now, p), now.next_index(p) <= then.next_index(p))
     sends_on = all_of(now.flow(p) == REPLICATE, now.next_index(p) >= then.next_index(p))
     return Claim(
         [is_rejecting(j, i, p), i <= k],
         all_of(
-            implies(laws.is_probing(then, p), probes_on),
-            implies(then.flow(p) == REPLICATE, any_of(laws.is_probing(now, p), sends_on)),
+            implies(step_lemmas.is_probing(then, p), probes_on),
+            implies(then.flow(p) == REPLICATE, any_of(step_lemmas.is_probing(now, p), sends_on)),
         ),
         induction=k,
         steps=[k - 1],
@@ -448,7 +448,7 @@ def back_offs_stay(j: State, i: State, k: State, p: Server) -> Claim:
             stays_stuck,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.keeps_backing_off,
+            step_lemmas.keeps_backing_off,
         ],
     )
 
@@ -464,10 +464,10 @@ def heartbeats_are_rejected(j: State, k: State, p: Server) -> Claim:
     y = arrival_of(Append, h, p)
     x = answer_to(y)
     response = step(x).input
-    is_rejection = all_of(k < h, h < x, actor(x) == LEADER, laws.is_conflict_with(step(x), p))
+    is_rejection = all_of(k < h, h < x, actor(x) == LEADER, step_lemmas.is_conflict_with(step(x), p))
     return Claim(
         [is_rejecting(j, k, p)],
-        all_of(is_rejection, laws.awaits(leader(h + 1), p, response.index)),
+        all_of(is_rejection, step_lemmas.awaits(leader(h + 1), p, response.index)),
         steps=[SETTLED, h, y, x],
         numbers=[time(k), response.index],
         by=[
@@ -479,10 +479,10 @@ def heartbeats_are_rejected(j: State, k: State, p: Server) -> Claim:
             no_snapshot_is_sent,
             assumptions.times_are_positive,
             invariants.entries_stay,
-            laws.accepts_entries,
-            laws.entries_describe_the_log,
-            laws.heartbeats_probe,
-            laws.responses_answer_entries,
+            step_lemmas.accepts_entries,
+            step_lemmas.entries_describe_the_log,
+            step_lemmas.heartbeats_probe,
+            step_lemmas.responses_answer_entries,
         ],
     )
 
@@ -491,10 +491,10 @@ def heartbeats_are_rejected(j: State, k: State, p: Server) -> Claim:
 def rejections_lower_next_index(j: State, k: State, p: Server) -> Claim:
     """After the rejection, the leader probes: at a lower index, if it did before."""
     h, x = next_beat(k), next_answer(k, p)
-    is_lower = implies(laws.is_probing(leader(k), p), leader(x + 1).next_index(p) < leader(k).next_index(p))
+    is_lower = implies(step_lemmas.is_probing(leader(k), p), leader(x + 1).next_index(p) < leader(k).next_index(p))
     return Claim(
         [is_rejecting(j, k, p)],
-        all_of(x > k, laws.is_probing(leader(x + 1), p), is_lower),
+        all_of(x > k, step_lemmas.is_probing(leader(x + 1), p), is_lower),
         steps=[h, x],
         by=[
             back_offs_stay,
@@ -503,7 +503,7 @@ def rejections_lower_next_index(j: State, k: State, p: Server) -> Claim:
             no_news_are_sent,
             stays_stuck,
             assumptions.times_are_positive,
-            laws.rejections_back_off,
+            step_lemmas.rejections_back_off,
         ],
     )
 
@@ -513,7 +513,7 @@ def probes_succeed(j: State, k: State, p: Server) -> Claim:
     """But next_index cannot fall forever."""
     return Claim(
         [is_rejecting(j, k, p)],
-        negation(laws.is_probing(leader(k), p)),
+        negation(step_lemmas.is_probing(leader(k), p)),
         induction=leader(k).next_index(p),
         steps=[next_answer(k, p)],
         by=[
@@ -521,7 +521,7 @@ def probes_succeed(j: State, k: State, p: Server) -> Claim:
             members_settle,
             rejections_lower_next_index,
             assumptions.times_are_positive,
-            laws.leader_is_well_formed,
+            step_lemmas.leader_is_well_formed,
         ],
     )
 

@@ -4,8 +4,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import commits, invariants, replication
 from raftproof.proving.liveness.argument.commits import commit_at, is_connected
 from raftproof.proving.liveness.argument.replication import LEADER, SETTLED, TERM, is_peer, leader, next_beat
@@ -68,7 +67,7 @@ def members_are_in_the_term(k: State, p: Server) -> Claim:
         by=[
             members_hear_the_leader,
             invariants.terms_grow,
-            laws.advances_for_a_reason,
+            step_lemmas.advances_for_a_reason,
             replication.beats_reach_members,
             replication.members_answer,
         ],
@@ -95,11 +94,11 @@ def members_keep_following(k: Step) -> Claim:
             assumptions.times_are_positive,
             invariants.no_orders_arrive,
             invariants.one_leader_a_term,
-            laws.advances_for_a_reason,
-            laws.follows_its_leader,
-            laws.only_leaders_replicate,
-            laws.remembers_its_leader,
-            laws.tells_its_term,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.follows_its_leader,
+            step_lemmas.only_leaders_replicate,
+            step_lemmas.remembers_its_leader,
+            step_lemmas.tells_its_term,
             replication.leader_leads,
         ],
     )
@@ -115,7 +114,7 @@ def members_follow_on(j: Step, k: State) -> Claim:
         induction=k,
         steps=[k - 1],
         servers=[actor(j)],
-        by=[members_keep_following, laws.follows_its_leader, replication.members_answer],
+        by=[members_keep_following, step_lemmas.follows_its_leader, replication.members_answer],
     )
 
 
@@ -157,7 +156,9 @@ def requests_reach_the_leader(k: Step) -> Claim:
     x = at_leader(k)
     request, received = step(k).input, step(x).input
     is_write = all_of(gets(x, Write), received.command == request.command, negation(received.has_change))
-    is_read = all_of(gets(x, Read), received.request_id == request.request_id, laws.origin_of(step(x)) == actor(k))
+    is_read = all_of(
+        gets(x, Read), received.request_id == request.request_id, step_lemmas.origin_of(step(x)) == actor(k)
+    )
     return Claim(
         [is_request(k, core.ClientRequest | core.ReadRequest)],
         all_of(
@@ -174,8 +175,8 @@ def requests_reach_the_leader(k: Step) -> Claim:
             assumptions.messages_arrive,
             assumptions.times_are_positive,
             invariants.no_orders_arrive,
-            laws.forwards_requests,
-            laws.forwards_unchanged,
+            step_lemmas.forwards_requests,
+            step_lemmas.forwards_unchanged,
             replication.leader_leads,
         ],
     )
@@ -207,7 +208,12 @@ def commits_are_applied(k: State, p: Server, index: Number) -> Claim:
         [k >= SETTLED, is_live(p), server(k, p).commit_index < index, commit_at.exists(index, p)],
         all_of(z >= k, actor(z) == p, step(z).applies(index)),
         steps=[z - 1],
-        by=[assumptions.no_crashes, invariants.commit_indexes_grow, laws.commit_index_grows, replication.leader_leads],
+        by=[
+            assumptions.no_crashes,
+            invariants.commit_indexes_grow,
+            step_lemmas.commit_index_grows,
+            replication.leader_leads,
+        ],
     )
 
 
@@ -229,7 +235,7 @@ def writes_are_applied(k: Step, p: Server) -> Claim:
             commits_are_applied,
             commits_are_in_the_log,
             requests_reach_the_leader,
-            laws.appends_writes,
+            step_lemmas.appends_writes,
             replication.leader_keeps_its_members,
             commits.members_commit,
         ],
@@ -241,12 +247,12 @@ def writes_are_applied(k: Step, p: Server) -> Claim:
 
 @Witness
 def confirmation(j: Step, p: Server, request_id: Number, k: Step) -> Term:
-    return all_of(k >= j, actor(k) == LEADER, laws.confirms(step(k), p, request_id))
+    return all_of(k >= j, actor(k) == LEADER, step_lemmas.confirms(step(k), p, request_id))
 
 
 def confirmation_of(j: Step) -> tuple[Term, Term, Term]:
     """Return the arguments of `confirmation` for the read that reaches the leader in a step."""
-    return j, laws.origin_of(step(j)), step(j).input.request_id
+    return j, step_lemmas.origin_of(step(j)), step(j).input.request_id
 
 
 @Lemma
@@ -258,7 +264,7 @@ def reads_stay_pending(j: State, k: State, p: Server, request_id: Number, read_r
         leader(k).is_pending(*read),
         induction=k,
         steps=[k - 1],
-        by=[assumptions.no_crashes, assumptions.times_are_positive, laws.keeps_reads, replication.leader_leads],
+        by=[assumptions.no_crashes, assumptions.times_are_positive, step_lemmas.keeps_reads, replication.leader_leads],
     )
 
 
@@ -274,7 +280,7 @@ def rounds_stay(j: State, k: State, p: Server) -> Claim:
         by=[
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.rounds_grow,
+            step_lemmas.rounds_grow,
             replication.leader_keeps_its_members,
             replication.leader_leads,
         ],
@@ -300,9 +306,9 @@ def rounds_are_answered(j: State, p: Server) -> Claim:
             rounds_stay,
             assumptions.times_are_positive,
             invariants.time_passes,
-            laws.entries_describe_the_log,
-            laws.responses_answer_entries,
-            laws.rounds_grow,
+            step_lemmas.entries_describe_the_log,
+            step_lemmas.responses_answer_entries,
+            step_lemmas.rounds_grow,
             replication.beats_reach_members,
             replication.leader_keeps_its_members,
             replication.members_answer,
@@ -325,7 +331,7 @@ def pending_reads_are_confirmed(j: State, p: Server, request_id: Number) -> Clai
             reads_stay_pending(j, h + 1, p, request_id, read_round),
             rounds_are_answered(j, voter),
             rounds_stay(later, h, voter),
-            laws.confirms_reads,
+            step_lemmas.confirms_reads,
             replication.beats_reach_members(time(later), voter),
             replication.leader_has_a_live_quorum,
             replication.leader_keeps_its_members(h, voter),
@@ -358,7 +364,7 @@ def reads_are_confirmed(j: Step) -> Claim:
         steps=[confirmation(j + 1, origin, request_id)],
         by=[
             pending_reads_are_confirmed(j + 1, origin, request_id),
-            laws.starts_reads,
+            step_lemmas.starts_reads,
             replication.leader_keeps_its_members(j, origin),
         ],
     )
@@ -376,7 +382,7 @@ def confirmed_reads_wait(j: Step, k: State, request_id: Number, index: Number) -
     return Claim(
         [
             is_stable(j),
-            laws.is_answered_at(step(j), request_id, index),
+            step_lemmas.is_answered_at(step(j), request_id, index),
             j < k,
             negation(answer.is_before(j, p, request_id, k)),
         ],
@@ -384,7 +390,7 @@ def confirmed_reads_wait(j: Step, k: State, request_id: Number, index: Number) -
         induction=k,
         steps=[k - 1],
         servers=[p],
-        by=[assumptions.no_crashes, assumptions.times_are_positive, laws.answers_reads],
+        by=[assumptions.no_crashes, assumptions.times_are_positive, step_lemmas.answers_reads],
     )
 
 
@@ -409,7 +415,7 @@ def servers_learn_the_index(k: Step) -> Claim:
             actor(y) == p,
             actor(z) == LEADER,
             is_stable(y),
-            laws.is_answered_at(step(y), request_id, index),
+            step_lemmas.is_answered_at(step(y), request_id, index),
         ),
         steps=[at_leader(k), y],
         servers=[p],
@@ -418,7 +424,7 @@ def servers_learn_the_index(k: Step) -> Claim:
             reads_are_confirmed,
             requests_reach_the_leader,
             assumptions.read_responses_arrive,
-            laws.answers_reads,
+            step_lemmas.answers_reads,
             replication.leader_keeps_its_members,
         ],
     )
@@ -449,9 +455,9 @@ def reads_are_answered(k: Step) -> Claim:
 def changes_are_appended(k: Step) -> Claim:
     """A leader that has committed its last change and an entry of its term appends a possible membership change."""
     now = step(k)
-    is_ready = all_of(now.before.leads, laws.may_change(now.before), negation(now.before.is_joint))
+    is_ready = all_of(now.before.leads, step_lemmas.may_change(now.before), negation(now.before.is_joint))
     return Claim(
         [gets(k, Write), is_ready, now.latest_term == now.before.term, now.is_possible_change],
         now.appends_change,
-        by=[laws.appends_changes],
+        by=[step_lemmas.appends_changes],
     )

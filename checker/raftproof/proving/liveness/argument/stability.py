@@ -4,8 +4,7 @@ Otherwise, each candidate would commit a new entry and resign, which would requi
 """
 
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import election, invariants, leadership, learners
 from raftproof.proving.liveness.argument.election import candidate, is_election, is_informed
 from raftproof.proving.liveness.argument.leadership import member_beyond, resignation
@@ -45,7 +44,7 @@ def resignations_commit(start: Start) -> Claim:
         [is_election(start), resignation.exists(start)],
         after.commit_index > step(start).before.last_index,
         numbers=[after.commit_index],
-        by=[assumptions.times_are_positive, invariants.entries_stay, laws.log_is_well_formed],
+        by=[assumptions.times_are_positive, invariants.entries_stay, step_lemmas.log_is_well_formed],
     )
 
 
@@ -71,8 +70,8 @@ def lucky_starts_are_elections(k: State) -> Claim:
             assumptions.times_are_positive,
             invariants.candidate_exists,
             invariants.voters_are_not_removed,
-            laws.keeps_the_timer,
-            laws.log_is_well_formed,
+            step_lemmas.keeps_the_timer,
+            step_lemmas.log_is_well_formed,
         ],
     )
 
@@ -198,7 +197,7 @@ def commits_never_end(index: Number) -> Claim:
             invariants.candidate_exists,
             invariants.commit_indexes_grow,
             invariants.time_passes,
-            laws.log_is_well_formed,
+            step_lemmas.log_is_well_formed,
         ],
     )
 

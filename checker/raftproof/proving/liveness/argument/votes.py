@@ -2,8 +2,7 @@
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness import assumptions
-from raftproof.proving.liveness import step_lemmas as laws
+from raftproof.proving.liveness import assumptions, step_lemmas
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.assumptions import DELAY, arrival_of, first_step_at, is_stable
 from raftproof.proving.liveness.behaviour import Server, Start, State, Step, actor, gets, server, source, step, time
@@ -39,7 +38,7 @@ def spoiler(j: Start, k: Step) -> Term:
     is_refused = all_of(gets(k, core.VoteRequest), source(k) == j, any_of(now.refuses_log, is_sticky))
     spoils_vote = any_of(now.may_advance, now.latest_term > candidate.term, is_rival, is_refused)
     spoils = if_else(
-        actor(k) == candidate.id, laws.ends_campaign(now), all_of(candidate.is_live_voter(actor(k)), spoils_vote)
+        actor(k) == candidate.id, step_lemmas.ends_campaign(now), all_of(candidate.is_live_voter(actor(k)), spoils_vote)
     )
     return all_of(is_open(j, k), is_in_time(j, k), spoils)
 
@@ -50,12 +49,12 @@ def newer_voter(j: Start, p: Server) -> Term:
 
 
 def asks_for_votes(j: Start) -> Term:
-    """Return whether a law says that a step begins a round."""
+    """Return whether a step lemma says that a step begins a round."""
     now = step(j)
     has_pre_votes = all_of(
         gets(j, core.VoteResponse), now.may_advance, now.before.is_pre_candidate, negation(now.after.is_pre_candidate)
     )
-    return all_of(is_stable(j), any_of(now.must_campaign, has_pre_votes, laws.must_take_over(now)))
+    return all_of(is_stable(j), any_of(now.must_campaign, has_pre_votes, step_lemmas.must_take_over(now)))
 
 
 def is_fair_round(j: Start) -> Term:
@@ -71,15 +70,16 @@ def rounds_begin(j: Start, p: Server) -> Claim:
     return Claim(
         [asks_for_votes(j)],
         all_of(
-            laws.begins_round(now, p), implies(now.after.campaigns, laws.has_same_members(now.before, now.after, p))
+            step_lemmas.begins_round(now, p),
+            implies(now.after.campaigns, step_lemmas.has_same_members(now.before, now.after, p)),
         ),
         by=[
             assumptions.times_are_positive,
-            laws.campaigns_when_it_must,
-            laws.counts_votes,
-            laws.members_move_forward,
-            laws.only_leaders_append,
-            laws.takes_over,
+            step_lemmas.campaigns_when_it_must,
+            step_lemmas.counts_votes,
+            step_lemmas.members_move_forward,
+            step_lemmas.only_leaders_append,
+            step_lemmas.takes_over,
         ],
     )
 
@@ -95,16 +95,16 @@ def candidates_wait(j: Start, k: State, p: Server) -> Claim:
     now = server(k, actor(j))
     return Claim(
         [is_running(j, k)],
-        all_of(is_in_round(j, k), laws.lacks_a_vote(now), laws.has_same_members(step(j).before, now, p)),
+        all_of(is_in_round(j, k), step_lemmas.lacks_a_vote(now), step_lemmas.has_same_members(step(j).before, now, p)),
         induction=k,
         steps=[k - 1, k - 2],
         by=[
             rounds_begin,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.counts_votes,
-            laws.members_move_forward,
-            laws.only_leaders_append,
+            step_lemmas.counts_votes,
+            step_lemmas.members_move_forward,
+            step_lemmas.only_leaders_append,
         ],
     )
 
@@ -136,8 +136,8 @@ def votes_stay_free(j: Start, k: State, p: Server) -> Claim:
             rounds_begin,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            laws.advances_for_a_reason,
-            laws.votes_only_on_request,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.votes_only_on_request,
         ],
     )
 
@@ -155,10 +155,10 @@ def voters_grant(j: Start, p: Server) -> Claim:
             votes_stay_free,
             assumptions.messages_are_recent,
             assumptions.messages_arrive,
-            laws.advances_for_a_reason,
-            laws.grants_its_vote,
-            laws.requests_describe_the_log,
-            laws.tells_its_term,
+            step_lemmas.advances_for_a_reason,
+            step_lemmas.grants_its_vote,
+            step_lemmas.requests_describe_the_log,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -179,9 +179,9 @@ def votes_are_counted(j: Start, k: State, p: Server) -> Claim:
             candidates_wait,
             assumptions.messages_arrive,
             assumptions.no_crashes,
-            laws.counts_votes,
-            laws.tells_its_term,
-            laws.votes_answer_requests,
+            step_lemmas.counts_votes,
+            step_lemmas.tells_its_term,
+            step_lemmas.votes_answer_requests,
         ],
     )
 
@@ -223,7 +223,7 @@ def rounds_succeed(j: Start) -> Claim:
         [is_fair_round(j)],
         all_of(end_of_round.exists(j), is_in_time(j, end), gets(end, core.VoteResponse), is_in_round(j, end), wins),
         steps=[end - 1],
-        by=[candidates_wait, rounds_end, assumptions.no_crashes, laws.counts_votes],
+        by=[candidates_wait, rounds_end, assumptions.no_crashes, step_lemmas.counts_votes],
     )
 
 
@@ -257,9 +257,9 @@ def transfers_succeed(k: Step) -> Claim:
             assumptions.messages_are_recent,
             assumptions.messages_arrive,
             invariants.voters_are_not_removed,
-            laws.starts_transfers,
-            laws.takes_over,
-            laws.tells_its_term,
+            step_lemmas.starts_transfers,
+            step_lemmas.takes_over,
+            step_lemmas.tells_its_term,
         ],
     )
 
@@ -268,4 +268,4 @@ def transfers_succeed(k: Step) -> Claim:
 def only_targets_take_over(k: Step) -> Claim:
     """So a transfer does not spoil itself: no other server gets its TimeoutNow."""
     is_target = all_of(gets(source(k), core.TransferLeadership), step(source(k)).input.target == actor(k))
-    return Claim([gets(k, core.TimeoutNow)], is_target, by=[laws.transfers_on_request])
+    return Claim([gets(k, core.TimeoutNow)], is_target, by=[step_lemmas.transfers_on_request])

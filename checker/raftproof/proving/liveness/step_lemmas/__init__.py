@@ -1,10 +1,10 @@
-"""The laws (step lemmas), which state what a single step must do for the cluster to be live.
+"""The step lemmas, which state what a single step must do for the cluster to be live.
 
-`steps` proves that the code satisfies each law, and the argument knows nothing else about the code. The laws are
-sufficient but not necessary, so rules that break a law may be live for another reason.
+`steps` proves that the code satisfies each step lemma, and the argument knows nothing else about the code. The step
+lemmas are sufficient but not necessary, so rules that break a step lemma may be live for another reason.
 
-A law takes one of three kinds of argument: a step; a step together with a sent message and its receiver; or a state.
-Any further parameters are arbitrary numbers. Reports describe each law by its docstring.
+A step lemma takes one of three kinds of argument: a step; a step together with a sent message and its receiver; or a
+state. Any further parameters are arbitrary numbers. Reports describe each step lemma by its docstring.
 """
 
 from raftproof.proving.liveness.step_lemmas.base import *  # noqa: F403

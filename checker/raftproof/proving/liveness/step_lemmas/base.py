@@ -1,4 +1,4 @@
-"""The definition of a law (a step lemma), and the laws about terms, logs and membership."""
+"""The definition of a step lemma, and the step lemmas about terms, logs and membership."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ Id = Number
 
 
 @dataclass(frozen=True)
-class Law:
+class StepLemma:
     """A formula about a step with some `inputs`; None is all but Restart. It may be about `messages` of some classes.
 
     If `leads` is not None, it is only about leaders, or only about other servers.
@@ -38,22 +38,24 @@ class Law:
         return [name for name in signature(self.formula).parameters if name not in ("step", "state", "message", "to")]
 
 
-LAWS: list[Law] = []
+STEP_LEMMAS: list[StepLemma] = []
 
 
-SAFEGUARDS: list[Law] = []
-"""The laws that no lemma uses. They refute rules that get stuck in a situation which the assumptions exclude."""
+SAFEGUARDS: list[StepLemma] = []
+"""The step lemmas that no lemma uses. They refute rules that get stuck in a situation which the assumptions exclude."""
 
 
-def safeguard(law: Law) -> Law:
-    SAFEGUARDS.append(law)
-    return law
+def safeguard(lemma: StepLemma) -> StepLemma:
+    SAFEGUARDS.append(lemma)
+    return lemma
 
 
-def law(inputs: Any = None, leads: bool | None = None, messages: Any = None) -> Callable[[Callable[..., Term]], Law]:
-    def add(formula: Callable[..., Term]) -> Law:
-        LAWS.append(Law(formula, inputs, leads, messages))
-        return LAWS[-1]
+def step_lemma(
+    inputs: Any = None, leads: bool | None = None, messages: Any = None
+) -> Callable[[Callable[..., Term]], StepLemma]:
+    def add(formula: Callable[..., Term]) -> StepLemma:
+        STEP_LEMMAS.append(StepLemma(formula, inputs, leads, messages))
+        return STEP_LEMMAS[-1]
 
     return add
 
@@ -61,7 +63,7 @@ def law(inputs: Any = None, leads: bool | None = None, messages: Any = None) -> 
 # States
 
 
-@law()
+@step_lemma()
 def log_is_well_formed(state: ServerView, index: Number) -> Term:
     """Only committed entries are compacted, and no entry is of a future term."""
     is_compacted = all_of(index >= 1, index <= state.last_index, state.term_at(index) == 0)
@@ -78,7 +80,7 @@ def log_is_well_formed(state: ServerView, index: Number) -> Term:
     )
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def leader_is_well_formed(state: ServerView, peer: Id) -> Term:
     """A leader's last entry is of its term, and next_index follows match_index."""
     match = state.match_index(peer)
@@ -98,19 +100,19 @@ def is_fresh(state: ServerView, other: Id) -> Term:
     return all_of(state.is_follower, negation(state.follows(other)))
 
 
-@law(Restart)
+@step_lemma(Restart)
 def restarts_as_follower(step: StepView, peer: Id) -> Term:
     """A server restarts as a follower of its term, without a leader."""
     return all_of(is_fresh(step.after, peer), step.after.term == step.before.term)
 
 
-@law()
+@step_lemma()
 def adopts_newer_term(step: StepView) -> Term:
     """A server adopts a newer term, unless it hears a leader and ignores a candidate."""
     return step.after.term >= step.latest_term
 
 
-@law()
+@step_lemma()
 def advances_for_a_reason(step: StepView) -> Term:
     """A server campaigns only at a timeout, for a transfer, or as a learner that refuses a log. Only votes elect it."""
     before, after = step.before, step.after
@@ -118,7 +120,7 @@ def advances_for_a_reason(step: StepView) -> Term:
     return any_of(step.may_advance, all_of(after.term == step.latest_term, any_of(after.is_follower, keeps_role)))
 
 
-@law()
+@step_lemma()
 def campaigns_once_a_term(step: StepView) -> Term:
     """Only a new term makes a server a candidate, and only a candidate wins its term."""
     before, after = step.before, step.after
@@ -129,13 +131,13 @@ def campaigns_once_a_term(step: StepView) -> Term:
     return implies(after.term == before.term, is_as_before)
 
 
-@law(messages=core.Message)
+@step_lemma(messages=core.Message)
 def tells_its_term(step: StepView, message: MessageView, to: Id) -> Term:
     """A message has the term of its sender."""
     return message.term == step.after.term
 
 
-@law(leads=False)
+@step_lemma(leads=False)
 def keeps_the_timer(step: StepView) -> Term:
     """Only a leader, a campaign, a granted vote or a new term resets the election timer. Otherwise busy clients or
     refused candidates could prevent every timeout."""
@@ -151,14 +153,14 @@ def is_needless_reset(step: StepView) -> Term:
 # The log and the members
 
 
-@law()
+@step_lemma()
 def commit_index_grows(step: StepView, index: Number) -> Term:
     """The commit index never decreases, and the state machine gets each entry that it passes."""
     old, new = step.before.commit_index, step.after.commit_index
     return all_of(new >= old, implies(all_of(old < index, index <= new), step.applies(index)))
 
 
-@law()
+@step_lemma()
 def keeps_its_entries(step: StepView, index: Number) -> Term:
     """A server keeps its entries, or compacts them, unless a leader replaces them. New ones are of its term."""
     before, after = step.before, step.after
@@ -168,7 +170,7 @@ def keeps_its_entries(step: StepView, index: Number) -> Term:
     return any_of(step.is_from_leader, all_of(grows, is_kept))
 
 
-@law(leads=False)
+@step_lemma(leads=False)
 def only_leaders_append(step: StepView) -> Term:
     """Only a leader appends entries of its own."""
     is_same = any_of(step.after.leads, step.after.ends_like(step.before))
@@ -209,7 +211,7 @@ def ends_joint(old: ServerView, new: ServerView, server: Id) -> Term:
     )
 
 
-@law()
+@step_lemma()
 def members_move_forward(step: StepView, peer: Id) -> Term:
     """The members change only by request, or at the end of joint consensus. No removed server returns."""
     before, after = step.before, step.after
@@ -218,7 +220,7 @@ def members_move_forward(step: StepView, peer: Id) -> Term:
     return any_of(step.is_from_leader, if_else(step.appends_change, is_changed, has_same_members(before, after, peer)))
 
 
-@law(Restart)
+@step_lemma(Restart)
 def restarts_with_its_members(step: StepView, peer: Id) -> Term:
     """A leader that crashes before its last write loses no membership change."""
     return has_same_members(step.before, step.after, peer)
@@ -233,7 +235,7 @@ def appends_as_stranger(step: StepView) -> Term:
     return all_of(negation(step.input.is_a(Restart)), has_grown, negation(step.after.lists(step.after.id)))
 
 
-@law()
+@step_lemma()
 def strangers_only_follow(step: StepView) -> Term:
     """A server that its own configuration does not list neither campaigns nor leads."""
     is_kept = all_of(is_no_stranger(step.after), negation(appends_as_stranger(step)))

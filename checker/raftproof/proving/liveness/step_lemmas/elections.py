@@ -1,8 +1,8 @@
-"""The laws of candidates, voters and leadership."""
+"""The step lemmas of candidates, voters and leadership."""
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness.step_lemmas.base import Id, law, safeguard
+from raftproof.proving.liveness.step_lemmas.base import Id, safeguard, step_lemma
 from raftproof.proving.liveness.views import Append, MessageView, ServerView, StepView, is_live
 
 # Candidates
@@ -25,7 +25,7 @@ def begins_round(step: StepView, peer: Id) -> Term:
     )
 
 
-@law(core.ElectionTimeout | core.VoteRequest, leads=False)
+@step_lemma(core.ElectionTimeout | core.VoteRequest, leads=False)
 def campaigns_when_it_must(step: StepView, peer: Id) -> Term:
     """A server campaigns at its timeout if it is a voter, or its removal is not committed; a learner when it refuses a
     log. It asks every voter, and counts itself."""
@@ -38,13 +38,13 @@ def stays_out_of_elections(step: StepView) -> Term:
     return all_of(before.is_follower, negation(has_reason), negation(step.input.is_a(core.TimeoutNow)))
 
 
-@law(leads=False)
+@step_lemma(leads=False)
 def learners_wait_until_asked(step: StepView) -> Term:
     """A learner starts no campaign of its own accord: only when it refuses a log."""
     return implies(stays_out_of_elections(step), all_of(step.after.is_follower, step.after.term == step.latest_term))
 
 
-@law(messages=core.VoteRequest)
+@step_lemma(messages=core.VoteRequest)
 def requests_describe_the_log(step: StepView, message: MessageView, to: Id) -> Term:
     """A server asks only voters, only when a round begins, and with the index and the term of its last entry."""
     before, after, given = step.before, step.after, step.input
@@ -74,7 +74,7 @@ def ends_campaign(step: StepView) -> Term:
     return any_of(is_timeout, step.is_from_leader, step.latest_term > step.before.term)
 
 
-@law(leads=False)
+@step_lemma(leads=False)
 def counts_votes(step: StepView, peer: Id) -> Term:
     """A campaign continues, and counts each vote. It wins at the latest with the votes of all live voters."""
     before, after = step.before, step.after
@@ -91,7 +91,7 @@ def counts_votes(step: StepView, peer: Id) -> Term:
 
 
 @safeguard
-@law(core.VoteResponse, leads=False)
+@step_lemma(core.VoteResponse, leads=False)
 def waits_for_a_quorum(step: StepView) -> Term:
     """A pre-candidate raises its term only with the pre-votes of a quorum. Otherwise its new term could end, each time,
     the campaign of a learner that has just refused it."""
@@ -100,7 +100,7 @@ def waits_for_a_quorum(step: StepView) -> Term:
 
 
 @safeguard
-@law(leads=False)
+@step_lemma(leads=False)
 def counts_only_granted_pre_votes(step: StepView, peer: Id) -> Term:
     """A pre-candidate counts only itself, and the servers that have granted it a pre-vote."""
     before, after = step.before, step.after
@@ -113,13 +113,13 @@ def counts_only_granted_pre_votes(step: StepView, peer: Id) -> Term:
 
 
 @safeguard
-@law(core.RequestPreVote, messages=core.PreVoteResponse)
+@step_lemma(core.RequestPreVote, messages=core.PreVoteResponse)
 def refuses_hopeless_pre_votes(step: StepView, message: MessageView, to: Id) -> Term:
     """A server grants no pre-vote to a log for which it would not vote."""
     return implies(message.is_granted, negation(step.refuses_log))
 
 
-@law(core.VoteRequest)
+@step_lemma(core.VoteRequest)
 def grants_its_vote(step: StepView) -> Term:
     """A server grants a pre-vote to an up-to-date log, and its vote if that is free. So does a learner."""
     before, request = step.before, step.input
@@ -132,7 +132,7 @@ def grants_its_vote(step: StepView) -> Term:
     )
 
 
-@law()
+@step_lemma()
 def votes_only_on_request(step: StepView) -> Term:
     """A server uses its vote only for itself, or for a candidate that it tells so."""
     before, after = step.before, step.after
@@ -140,14 +140,14 @@ def votes_only_on_request(step: StepView) -> Term:
     return implies(after.has_voted, any_of(has_voted_before, step.may_advance, step.grants_vote))
 
 
-@law(core.VoteRequest)
+@step_lemma(core.VoteRequest)
 def tells_an_old_candidate(step: StepView) -> Term:
     """A server tells a candidate of an old term the newer one."""
     is_old = all_of(step.input.term < step.before.term, negation(step.ignores_candidate))
     return implies(is_old, step.sent(core.VoteResponse, step.sender).exists)
 
 
-@law(messages=core.VoteResponse)
+@step_lemma(messages=core.VoteResponse)
 def votes_answer_requests(step: StepView, message: MessageView, to: Id) -> Term:
     """A vote or a pre-vote answers a request for one. A learner that campaigns does not answer."""
     request = step.input
@@ -164,7 +164,7 @@ def is_done_leading(state: ServerView) -> Term:
     return all_of(negation(state.is_voter(state.id)), negation(state.has_pending_change), state.has_committed_in_term)
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def keeps_leading(step: StepView) -> Term:
     """A leader steps down only for a newer term, without a quorum, or if it is no voter and has committed."""
     has_reason = any_of(step.latest_term > step.before.term, step.input.is_a(core.CheckQuorum))
@@ -175,13 +175,13 @@ def knows_itself(state: ServerView) -> Term:
     return implies(state.leads, state.follows(state.id))
 
 
-@law()
+@step_lemma()
 def leaders_know_themselves(step: StepView) -> Term:
     """A leader is its own leader_id. A driver gives no requests to a server without one."""
     return implies(knows_itself(step.before), knows_itself(step.after))
 
 
-@law(core.CheckQuorum, leads=True)
+@step_lemma(core.CheckQuorum, leads=True)
 def finds_a_live_quorum(step: StepView) -> Term:
     """If all live voters have answered a leader, and they are a quorum, the rules say so."""
     silent = step.silent_voter
@@ -189,7 +189,7 @@ def finds_a_live_quorum(step: StepView) -> Term:
     return any_of(step.finds_quorum, negation(step.before.has_live_quorum), is_silent)
 
 
-@law(core.HeartbeatTimeout, leads=True)
+@step_lemma(core.HeartbeatTimeout, leads=True)
 def finds_no_false_quorum(step: StepView) -> Term:
     """If those that have answered a leader are no quorum, the rules say so."""
     failure = step.answering_failure
@@ -197,13 +197,13 @@ def finds_no_false_quorum(step: StepView) -> Term:
     return implies(step.finds_quorum, any_of(step.before.has_live_quorum, counts_failure))
 
 
-@law(core.CheckQuorum, leads=True)
+@step_lemma(core.CheckQuorum, leads=True)
 def steps_down_without_quorum(step: StepView) -> Term:
     """A leader that no quorum has answered steps down."""
     return negation(step.after.leads)
 
 
-@law(core.HeartbeatTimeout, leads=True)
+@step_lemma(core.HeartbeatTimeout, leads=True)
 def sends_heartbeats(step: StepView, peer: Id) -> Term:
     """At a heartbeat timeout, a leader sends each member a message, unless it ends joint consensus."""
     return any_of(step.appends_change, implies(step.before.is_peer(peer), step.sent(Append, peer).exists))
@@ -214,7 +214,7 @@ def is_answer(response: MessageView) -> Term:
     return all_of(response.is_a(core.AppendEntriesResponse), any_of(response.is_granted, response.index > 0))
 
 
-@law(messages=Append | core.ReadIndexResponse)
+@step_lemma(messages=Append | core.ReadIndexResponse)
 def only_leaders_replicate(step: StepView, message: MessageView, to: Id) -> Term:
     """Only a leader sends entries or a read index. Entries go to its members, and to servers that have answered."""
     before, after, given = step.before, step.after, step.input
@@ -226,7 +226,7 @@ def only_leaders_replicate(step: StepView, message: MessageView, to: Id) -> Term
     )
 
 
-@law(Append)
+@step_lemma(Append)
 def follows_its_leader(step: StepView) -> Term:
     """A server that hears a leader follows it, and resets its election timer. It answers an old leader, too."""
     after = step.after
@@ -237,7 +237,7 @@ def follows_its_leader(step: StepView) -> Term:
     )
 
 
-@law()
+@step_lemma()
 def remembers_its_leader(step: StepView, peer: Id) -> Term:
     """A follower keeps its leader until the term changes, or it campaigns. It learns of a leader only by hearing it."""
     before, after = step.before, step.after

@@ -1,8 +1,8 @@
-"""The laws which ensure that messages pass the filter in the receiver's driver."""
+"""The step lemmas which ensure that messages pass the filter in the receiver's driver."""
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies
-from raftproof.proving.liveness.step_lemmas.base import Id, has_only_current_reads, law, safeguard
+from raftproof.proving.liveness.step_lemmas.base import Id, has_only_current_reads, safeguard, step_lemma
 from raftproof.proving.liveness.views import MAX_COUNTER, Append, MessageView, StepView
 
 
@@ -18,7 +18,7 @@ def has_small_numbers(step: StepView) -> Term:
 
 
 @safeguard
-@law(messages=core.LogMessage)
+@step_lemma(messages=core.LogMessage)
 def sends_no_future_round(step: StepView, message: MessageView, to: Id) -> Term:
     """A message names only a read round that the leader of its term has started. That leader's driver refuses a
     response to a later round."""
@@ -28,13 +28,13 @@ def sends_no_future_round(step: StepView, message: MessageView, to: Id) -> Term:
 
 
 @safeguard
-@law(messages=core.ReadIndexResponse)
+@step_lemma(messages=core.ReadIndexResponse)
 def sends_no_future_read_index(step: StepView, message: MessageView, to: Id) -> Term:
     """Each read index is in the leader's log, because a driver drops further responses to a read that has its index."""
     return implies(has_only_current_reads(step.before), message.read_index <= step.after.last_index)
 
 
-@law(messages=core.Message)
+@step_lemma(messages=core.Message)
 def sends_plausible_numbers(step: StepView, message: MessageView, to: Id) -> Term:
     """Each number in a message is from 0 to 2^50. The receiver's driver may refuse any other message."""
     return implies(has_small_numbers(step), message.is_plausible)

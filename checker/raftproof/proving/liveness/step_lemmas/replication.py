@@ -1,8 +1,8 @@
-"""The laws of replication, flow control and commits."""
+"""The step lemmas of replication, flow control and commits."""
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness.step_lemmas.base import Id, law
+from raftproof.proving.liveness.step_lemmas.base import Id, step_lemma
 from raftproof.proving.liveness.step_lemmas.elections import is_answer
 from raftproof.proving.liveness.views import (
     PROBE,
@@ -18,7 +18,7 @@ from raftproof.proving.liveness.views import (
 # Replication: the follower
 
 
-@law(messages=core.AppendEntriesResponse)
+@step_lemma(messages=core.AppendEntriesResponse)
 def responses_answer_entries(step: StepView, message: MessageView, to: Id) -> Term:
     """A follower acknowledges the end of the entries that it has got, or rejects their beginning with another term."""
     request = step.input
@@ -33,7 +33,7 @@ def responses_answer_entries(step: StepView, message: MessageView, to: Id) -> Te
     )
 
 
-@law(messages=core.AppendEntriesResponse)
+@step_lemma(messages=core.AppendEntriesResponse)
 def accepts_entries(step: StepView, message: MessageView, to: Id) -> Term:
     """A follower accepts entries that follow acknowledged ones, and commits them up to the leader's commit index."""
     request, commit_index = step.input, step.after.commit_index
@@ -44,7 +44,7 @@ def accepts_entries(step: StepView, message: MessageView, to: Id) -> Term:
     )
 
 
-@law(Append)
+@step_lemma(Append)
 def log_ends_with_the_entries(step: StepView) -> Term:
     """The log of a follower ends where it did, or with the entries that it has got."""
     after, request = step.after, step.input
@@ -95,7 +95,7 @@ def is_heartbeat_for(step: StepView, peer: Id) -> Term:
     return all_of(stays_with(step, peer), negation(step.input.is_sending_snapshot(peer)))
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def tracks_match_index(step: StepView, peer: Id) -> Term:
     """match_index is the greatest acknowledged index."""
     old = step.before.match_index(peer)
@@ -103,7 +103,7 @@ def tracks_match_index(step: StepView, peer: Id) -> Term:
     return implies(stays_with(step, peer), step.after.match_index(peer) == new)
 
 
-@law(leads=True, messages=Append)
+@step_lemma(leads=True, messages=Append)
 def entries_describe_the_log(step: StepView, message: MessageView, to: Id) -> Term:
     """A leader's message has its commit index, its round, and the term of the previous entry. It ends at match_index or
     later, and only there if next_index is there."""
@@ -122,7 +122,7 @@ def entries_describe_the_log(step: StepView, message: MessageView, to: Id) -> Te
     return implies(stays_with(step, to), is_truthful)
 
 
-@law(core.HeartbeatTimeout, leads=True)
+@step_lemma(core.HeartbeatTimeout, leads=True)
 def heartbeats_probe(step: StepView, peer: Id) -> Term:
     """A heartbeat is accepted, or its rejection counts. It repeats a snapshot whose transfer has ended."""
     prev = step.sent(Append, peer).prev_log_index
@@ -131,7 +131,7 @@ def heartbeats_probe(step: StepView, peer: Id) -> Term:
     )
 
 
-@law(core.HeartbeatTimeout, leads=True)
+@step_lemma(core.HeartbeatTimeout, leads=True)
 def heartbeats_send_entries(step: StepView, peer: Id) -> Term:
     """If no entries are in flight, a heartbeat has the missing ones, unless a probe is open."""
     before = step.before
@@ -142,7 +142,7 @@ def heartbeats_send_entries(step: StepView, peer: Id) -> Term:
     return implies(all_of(is_heartbeat_for(step, peer), is_behind), any_of(sends_news(step, peer), is_probe))
 
 
-@law(core.AppendEntriesResponse, leads=True)
+@step_lemma(core.AppendEntriesResponse, leads=True)
 def acknowledgements_end_probes(step: StepView, peer: Id) -> Term:
     """Any acknowledgement ends a probe."""
     has_risen = step.after.match_index(peer) > step.before.match_index(peer)
@@ -157,7 +157,7 @@ def is_conflict_with(step: StepView, peer: Id) -> Term:
     return all_of(is_response_of(step, peer), negation(step.input.is_granted), is_conflict)
 
 
-@law(core.AppendEntriesResponse, leads=True)
+@step_lemma(core.AppendEntriesResponse, leads=True)
 def rejections_back_off(step: StepView, peer: Id) -> Term:
     """A rejection that counts lowers next_index."""
     before, after, response = step.before, step.after, step.input
@@ -166,7 +166,7 @@ def rejections_back_off(step: StepView, peer: Id) -> Term:
     return implies(counts, any_of(backs_off, sends_news(step, peer)))
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def keeps_backing_off(step: StepView, peer: Id) -> Term:
     """Only an acknowledgement undoes a back-off."""
     before, after = step.before, step.after
@@ -179,7 +179,7 @@ def keeps_backing_off(step: StepView, peer: Id) -> Term:
     return implies(stays_with(step, peer), any_of(is_kept, is_acknowledged(step, peer), sends_news(step, peer)))
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def stays_aligned(step: StepView, peer: Id) -> Term:
     """next_index leaves match_index, and a probe begins there, only by sending entries."""
     before, after = step.before, step.after
@@ -196,7 +196,7 @@ def has_committed_in_time(state: ServerView, index: Number) -> Term:
     return implies(is_own, any_of(is_lacking, state.commit_index >= index))
 
 
-@law()
+@step_lemma()
 def commits_in_time(step: StepView, index: Number) -> Term:
     """A leader commits an entry of its term as soon as all live voters have it."""
     return any_of(

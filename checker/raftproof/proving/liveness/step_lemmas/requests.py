@@ -1,8 +1,8 @@
-"""The laws of writes, membership changes, reads and transfers."""
+"""The step lemmas of writes, membership changes, reads and transfers."""
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.proving.liveness.step_lemmas.base import Id, has_only_current_reads, law
+from raftproof.proving.liveness.step_lemmas.base import Id, has_only_current_reads, step_lemma
 from raftproof.proving.liveness.step_lemmas.elections import begins_round
 from raftproof.proving.liveness.step_lemmas.replication import is_response_of, stays_with
 from raftproof.proving.liveness.views import Forwarded, MessageView, Number, Read, ServerView, StepView, Write
@@ -10,14 +10,14 @@ from raftproof.proving.liveness.views import Forwarded, MessageView, Number, Rea
 # Requests
 
 
-@law(core.ClientRequest | core.ReadRequest, leads=False)
+@step_lemma(core.ClientRequest | core.ReadRequest, leads=False)
 def forwards_requests(step: StepView, peer: Id) -> Term:
     """A follower forwards a client's request to its leader."""
     is_following = all_of(step.before.is_follower, step.before.follows(peer))
     return implies(is_following, step.sent(Forwarded, peer).exists)
 
 
-@law(messages=Forwarded)
+@step_lemma(messages=Forwarded)
 def forwards_unchanged(step: StepView, message: MessageView, to: Id) -> Term:
     """A server forwards only a client's request, only to its leader, and unchanged."""
     request = step.input
@@ -37,7 +37,7 @@ def may_change(leader: ServerView) -> Term:
     return all_of(negation(leader.has_pending_change), leader.has_committed_in_term)
 
 
-@law(Write, leads=True)
+@step_lemma(Write, leads=True)
 def appends_writes(step: StepView) -> Term:
     """A leader appends a write."""
     before, request = step.before, step.input
@@ -45,7 +45,7 @@ def appends_writes(step: StepView) -> Term:
     return any_of(step.latest_term > before.term, request.has_change, is_appended)
 
 
-@law(Write, leads=True)
+@step_lemma(Write, leads=True)
 def appends_changes(step: StepView) -> Term:
     """A leader appends a possible membership change, if it has committed the last one and an entry of its term."""
     before = step.before
@@ -53,7 +53,7 @@ def appends_changes(step: StepView) -> Term:
     return implies(all_of(is_ready, step.is_possible_change), step.appends_change)
 
 
-@law(core.HeartbeatTimeout, leads=True)
+@step_lemma(core.HeartbeatTimeout, leads=True)
 def leaves_joint_consensus(step: StepView) -> Term:
     """A leader ends joint consensus when it has committed that configuration, and an entry of its term."""
     return implies(all_of(step.before.is_joint, may_change(step.before)), step.appends_change)
@@ -62,7 +62,7 @@ def leaves_joint_consensus(step: StepView) -> Term:
 # Reads
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def rounds_grow(step: StepView, peer: Id) -> Term:
     """A leader remembers the last round that each member has answered."""
     before, after = step.before, step.after
@@ -94,7 +94,7 @@ def origin_of(step: StepView) -> Term:
     return if_else(step.input.is_a(core.Message), step.sender, step.before.id)
 
 
-@law(Read, leads=True)
+@step_lemma(Read, leads=True)
 def starts_reads(step: StepView) -> Term:
     """A leader confirms a read, or keeps it until its current round is answered."""
     origin, request_id = origin_of(step), step.input.request_id
@@ -102,13 +102,13 @@ def starts_reads(step: StepView) -> Term:
     return any_of(step.latest_term > step.before.term, confirms(step, origin, request_id), is_pending)
 
 
-@law()
+@step_lemma()
 def keeps_only_current_reads(step: StepView) -> Term:
     """A leader keeps no read that it cannot confirm. A driver limits the number of pending ones."""
     return implies(has_only_current_reads(step.before), has_only_current_reads(step.after))
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def keeps_reads(step: StepView, peer: Id, request_id: Number, read_round: Number) -> Term:
     """A leader keeps a read until it confirms it, and tells its server."""
     read = (peer, request_id, read_round)
@@ -116,7 +116,7 @@ def keeps_reads(step: StepView, peer: Id, request_id: Number, read_round: Number
     return implies(was_pending, any_of(step.after.is_pending(*read), confirms(step, peer, request_id)))
 
 
-@law(core.HeartbeatTimeout, leads=True)
+@step_lemma(core.HeartbeatTimeout, leads=True)
 def confirms_reads(step: StepView, peer: Id, request_id: Number, read_round: Number) -> Term:
     """At the latest at a heartbeat timeout, a leader confirms a read whose round all live voters have answered."""
     before = step.before
@@ -126,7 +126,7 @@ def confirms_reads(step: StepView, peer: Id, request_id: Number, read_round: Num
     return implies(is_due, negation(step.after.is_pending(peer, request_id, read_round)))
 
 
-@law()
+@step_lemma()
 def answers_reads(step: StepView, request_id: Number, index: Number) -> Term:
     """A server keeps a confirmed read, and answers it as soon as its index is committed."""
     response = step.input
@@ -141,20 +141,20 @@ def answers_reads(step: StepView, request_id: Number, index: Number) -> Term:
 # Transfers
 
 
-@law(messages=core.TimeoutNow)
+@step_lemma(messages=core.TimeoutNow)
 def transfers_on_request(step: StepView, message: MessageView, to: Id) -> Term:
     """A server sends TimeoutNow only if its driver requests a transfer, and only to the target."""
     return all_of(step.input.is_a(core.TransferLeadership), to == step.input.target, step.before.is_voter(to))
 
 
-@law(leads=True)
+@step_lemma(leads=True)
 def appends_on_request(step: StepView) -> Term:
     """A leader appends only a write or a change. Otherwise no target of a transfer might ever have its whole log."""
     has_reason = any_of(step.input.is_a(Write), step.appends_change, negation(step.after.leads_in(step.before.term)))
     return any_of(has_reason, step.after.last_index == step.before.last_index)
 
 
-@law(core.TransferLeadership, leads=True)
+@step_lemma(core.TransferLeadership, leads=True)
 def starts_transfers(step: StepView) -> Term:
     """A leader sends TimeoutNow to a target that has its complete log."""
     before, target = step.before, step.input.target
@@ -168,7 +168,7 @@ def must_take_over(step: StepView) -> Term:
     return all_of(is_asked, before.is_voter(before.id), before.may_campaign)
 
 
-@law(core.TimeoutNow, leads=False)
+@step_lemma(core.TimeoutNow, leads=False)
 def takes_over(step: StepView, peer: Id) -> Term:
     """A voter that gets TimeoutNow of its term starts an election at once, without a pre-vote."""
     return implies(must_take_over(step), all_of(negation(step.after.is_pre_candidate), begins_round(step, peer)))
