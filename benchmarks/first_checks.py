@@ -14,9 +14,9 @@ from benchmarks.explore import ROOT, machine
 from benchmarks.terms import measure_check
 
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.check.quick_bounds import estimate_seconds
-from raftproof.checking.raft.check.route import new_check
 from raftproof.checking.raft.mutants import MUTANTS
+from raftproof.checking.raft.stages.pipeline import new_check
+from raftproof.checking.raft.stages.quick_bounds import estimate_seconds
 
 SHORT_COMMANDS = (
     "--servers 3",

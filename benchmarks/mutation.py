@@ -33,9 +33,9 @@ from unittest.mock import patch
 
 from raftimpl.core import flow, members, raft, types
 from raftproof import Result
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.common.budget import available_cores
 from raftproof.proving.code import theorems

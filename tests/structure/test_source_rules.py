@@ -220,7 +220,7 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
         ("judge.history", {"raftproof.checking.engine", "raftproof.checking.raft", "numpy", "z3"}),
         (
             "judge.trace",
-            {"raftproof.checking.engine.checking", "raftproof.checking.raft.process", "coverage", "numpy", "z3"},
+            {"raftproof.checking.engine.runner", "raftproof.checking.raft.process", "coverage", "numpy", "z3"},
         ),
         ("check.command", {"raftproof.judging.adapter", "coverage", "numba", "z3"}),
     ],

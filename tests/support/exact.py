@@ -6,7 +6,7 @@ from typing import Any
 from raftproof import System
 from raftproof.checking.engine import GlobalState
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.symmetry import Symmetry
 

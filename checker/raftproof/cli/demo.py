@@ -10,8 +10,8 @@ import typer
 from raftproof.checking.engine import PropertyResult
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.check.route import LevelResult, new_check
 from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.raft.stages.pipeline import LevelResult, new_check
 from raftproof.checking.report.commands.levels import level_words
 from raftproof.checking.report.coverage import features_outside
 from raftproof.cli import options as o

@@ -4,7 +4,7 @@ A sentence describes the effect of a step ("votes for s1"), not its input ("rece
 the states and the answers, never from the rules, so it is also true of a wrong implementation.
 
 The sentences for inputs of the model, such as a crash, a read or a leadership transfer, are INPUT_TEXTS in
-`raftproof.checking.raft.labels`: properties quote them too, and may not import this package.
+`raftproof.checking.raft.notation`: properties quote them too, and may not import this package.
 """
 
 from raftproof.common.wording import listed, server_phrase

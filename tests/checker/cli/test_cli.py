@@ -356,7 +356,7 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr("raftproof.checking.engine.checking._run", lambda _: pytest.fail("the exploration has begun"))
+        patch.setattr("raftproof.checking.engine.runner._run", lambda _: pytest.fail("the exploration has begun"))
         code, out, err = run([*BFS, "--graph", str(tmp_path / "states.dot")], capsys)
     assert (code, out) == (2, "")
     assert re.fullmatch(

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from raftproof.checking.raft.suite import SUITE, runs
+from raftproof.checking.raft.suite import SUITE, runner
 from raftproof.common.budget import LimitKind, SearchLimits
 from raftproof.common.imports import interpreter_command
 from raftproof.common.tasks import ANSWERED_STATUS, LocalTasks
@@ -54,10 +54,10 @@ def test_only_our_own_modules_are_imported_before_the_fork(tmp_path: Path, monke
     )
     monkeypatch.syspath_prepend(tmp_path)
     describe = import_module("forked_rules").describe
-    for is_imported_anew, parent, preloaded in LocalTasks(1).map(describe, [runs.run_task] * 2, in_new_process=True):
+    for is_imported_anew, parent, preloaded in LocalTasks(1).map(describe, [runner.run_task] * 2, in_new_process=True):
         assert is_imported_anew
         assert parent != os.getpid(), "an import has started a thread"
-        assert {runs.__name__, "raftproof.checking.engine.abstraction.search", "coverage"} <= preloaded
+        assert {runner.__name__, "raftproof.checking.engine.abstraction.search", "coverage"} <= preloaded
 
 
 def test_numpy_starts_no_threads_in_a_fork_server(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -81,7 +81,7 @@ def test_the_memory_of_a_task_does_not_count_for_the_next() -> None:
 
 def test_a_fork_obeys_the_memory_limit() -> None:
     with closing(LocalTasks(1)) as tasks:
-        ((_, result),) = runs.run_suite(SUITE[:1], tasks, limits=SearchLimits(max_memory=2**20))
+        ((_, result),) = runner.run_suite(SUITE[:1], tasks, limits=SearchLimits(max_memory=2**20))
     assert result is not None
     assert result.has_reached(LimitKind.MEMORY)
 

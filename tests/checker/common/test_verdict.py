@@ -14,10 +14,10 @@ from raftproof.checking.engine import Result, Simulation, simulate
 from raftproof.checking.engine.result import Narrowing, blank_result
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.fault_tolerance import FailureTable, explore_failures
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.faults import LastingFault
 from raftproof.checking.raft.liveness.forecast import FaultScenario
 from raftproof.checking.raft.mutant_checks import MutantsResult
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.report import result_document
 from raftproof.checking.report.fault_tolerance.failure_table import document_of as table_document
 from raftproof.checking.report.fault_tolerance.lasting_fault import FaultAnswer, answer_document

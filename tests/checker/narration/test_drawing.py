@@ -10,8 +10,8 @@ from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.narrator import Narrator
 from raftproof.narration.drawing import Diagram, Shape

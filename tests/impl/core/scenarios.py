@@ -29,7 +29,7 @@ from typing import Any
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import Crash, ModelNode, RaftProcess, saved, whole
 from raftproof.model import Deliver
 

@@ -16,7 +16,6 @@ from raftproof.common.budget import Limit, LimitKind, SearchProgress
 from raftproof.common.imports import lazy_exports
 
 if TYPE_CHECKING:
-    from raftproof.checking.engine.checking import check
     from raftproof.checking.engine.graph import TooManyStatesError
     from raftproof.checking.engine.modes import MODES, Mode
     from raftproof.checking.engine.result import (
@@ -27,6 +26,7 @@ if TYPE_CHECKING:
         Result,
         Unused,
     )
+    from raftproof.checking.engine.runner import check
     from raftproof.checking.engine.simulation.scheduler import Faults
     from raftproof.checking.engine.simulation.walks import SimulatedProperty, Simulation, simulate
 
@@ -51,5 +51,5 @@ __all__ = [
 ]
 
 __getattr__ = lazy_exports(
-    __name__, __all__, ("result", "modes", "checking", "graph", "simulation.scheduler", "simulation.walks")
+    __name__, __all__, ("result", "modes", "runner", "graph", "simulation.scheduler", "simulation.walks")
 )

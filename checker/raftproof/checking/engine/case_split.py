@@ -18,8 +18,8 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
-from raftproof.checking.engine.checking import NO_TRANSITION
 from raftproof.checking.engine.result import Counterexample, Narrowing, PropertyResult, Result
+from raftproof.checking.engine.runner import NO_TRANSITION
 from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.common.files import MIB
 from raftproof.common.tasks import Tasks, WorkerLostError

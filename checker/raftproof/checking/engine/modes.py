@@ -26,7 +26,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Literal, NamedTuple, get_args
 
-from raftproof.checking.engine.protocol import Engine, SearchOptions
+from raftproof.checking.engine.interface import Engine, SearchOptions
 from raftproof.checking.engine.reference import ReferenceSearch
 from raftproof.checking.engine.variables import VariablesSearch, is_plain_variables
 from raftproof.common.errors import UsageError

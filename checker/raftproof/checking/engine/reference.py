@@ -8,10 +8,10 @@ from functools import partial
 from itertools import pairwise
 
 from raftproof.checking.engine.audit.determinism import Answers, remembered
-from raftproof.checking.engine.audit.growth import GrowthDetector
+from raftproof.checking.engine.audit.network_growth import GrowthDetector
 from raftproof.checking.engine.counterexamples import counterexample, trapped
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.monitor import Monitor, StateEvaluator
-from raftproof.checking.engine.protocol import SearchOptions
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor
 from raftproof.common.budget import Budget, Limit, LimitKind

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from raftproof.checking.engine.counterexamples import counterexample
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.reference import ReferenceSearch
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import LocalMove, Semantics

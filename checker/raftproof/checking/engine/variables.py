@@ -12,9 +12,9 @@ from functools import cache
 from raftproof.checking.engine.audit.determinism import REMEDY, ActionCalls, Answers
 from raftproof.checking.engine.counterexamples import counterexample, trapped
 from raftproof.checking.engine.fairness import FairSearch, shortest_path
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.liveness import Behaviours
 from raftproof.checking.engine.monitor import Monitor, StateEvaluator
-from raftproof.checking.engine.protocol import SearchOptions
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.budget import Budget, Limit, LimitError, LimitKind

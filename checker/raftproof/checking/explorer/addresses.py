@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator
 
 from raftproof.checking.engine import Event, GlobalState
-from raftproof.checking.engine.behaviour import MAX_CACHED
+from raftproof.checking.engine.execution import MAX_CACHED
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent
 from raftproof.checking.report.labels import PlainLabels

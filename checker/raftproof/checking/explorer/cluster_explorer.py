@@ -14,8 +14,8 @@ from raftproof.checking.explorer.addresses import Cursor, SteppingSemantics
 from raftproof.checking.explorer.limits import ExplorerLimits
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.property_views import leadership
 from raftproof.checking.raft.system import HistoryVariables
-from raftproof.checking.raft.views import leadership
 from raftproof.checking.report.behaviour import ExecutedEvent
 from raftproof.checking.report.narrator import Narrator
 from raftproof.common.errors import UsageError

@@ -10,7 +10,7 @@ from msgspec import structs
 from raftproof.checking.engine import Counterexample, Event
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.explorer.addresses import Cursor, SteppingSemantics
-from raftproof.checking.explorer.history import MAX_SHOWN_STEPS, Excerpt, History
+from raftproof.checking.explorer.behaviour_cache import MAX_SHOWN_STEPS, Excerpt, History
 from raftproof.checking.report.behaviour import ExecutedEvent
 from raftproof.checking.report.labels import labels_for
 from raftproof.checking.report.narrator import Narrator

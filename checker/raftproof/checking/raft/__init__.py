@@ -17,10 +17,10 @@ from raftproof.common.imports import lazy_exports
 if TYPE_CHECKING:
     from raftimpl.core.raft import Raft
     from raftproof.checking.raft.bounds import Bounds
-    from raftproof.checking.raft.check.route import check_raft
-    from raftproof.checking.raft.labels import RaftLabels
     from raftproof.checking.raft.mutants import MUTANTS, Mutant, mutant_named
+    from raftproof.checking.raft.notation import RaftLabels
     from raftproof.checking.raft.properties import SAFETY, raft_properties, safety
+    from raftproof.checking.raft.stages.pipeline import check_raft
     from raftproof.checking.raft.system import raft_system
 
 __all__ = [
@@ -37,4 +37,6 @@ __all__ = [
     "safety",
 ]
 
-__getattr__ = lazy_exports(__name__, __all__, ("bounds", "system", "labels", "mutants", "properties", "check.route"))
+__getattr__ = lazy_exports(
+    __name__, __all__, ("bounds", "system", "notation", "mutants", "properties", "stages.pipeline")
+)

@@ -12,7 +12,7 @@ To add a bound:
 6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then
    explores it.
 7. List its values in `raftproof.checking.raft.suite.sampling`, for the sampled runs.
-8. If it multiplies the time of a check, give it a factor in `raftproof.checking.raft.check.quick_bounds`.
+8. If it multiplies the time of a check, give it a factor in `raftproof.checking.raft.stages.quick_bounds`.
 """
 
 import shlex

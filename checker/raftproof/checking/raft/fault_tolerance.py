@@ -22,12 +22,11 @@ from raftimpl.core.types import Entries
 from raftproof.checking.engine import Counterexample, Result, check
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
 from raftproof.checking.engine.case_split import WHOLE
-from raftproof.checking.engine.checking import without_garbage_collection
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
+from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.liveness.effects import differ
 from raftproof.checking.raft.liveness.survivors import (
     FAILED,
@@ -40,9 +39,10 @@ from raftproof.checking.raft.liveness.survivors import (
     has_live_quorum,
 )
 from raftproof.checking.raft.properties.invariants import STATE_INVARIANTS
+from raftproof.checking.raft.property_views import entries_committed
 from raftproof.checking.raft.rules import code_of, needs_full_audit, variant_named
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.system import raft_system
-from raftproof.checking.raft.views import entries_committed
 from raftproof.common.budget import INTERRUPTED, Budget, LimitError, SearchLimits, SearchProgress
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion

@@ -12,11 +12,11 @@ from typing import NamedTuple
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.mutants.catalogue import Mutant, mutant_named
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import NAME, violated_action
 from raftproof.checking.raft.rules import code_of, split_name, variant_named
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.common.budget import INTERRUPTED
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict

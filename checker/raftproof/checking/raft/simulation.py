@@ -8,7 +8,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import GlobalState
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import (
     Crash,
     CrashWithin,

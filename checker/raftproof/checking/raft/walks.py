@@ -10,12 +10,12 @@ from itertools import chain
 from raftproof.checking.engine import SimulatedProperty, Simulation, simulate
 from raftproof.checking.engine.simulation.walks import joined, refuse_unless_valid
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.check.deviations import consequence_of, is_deviation
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules import variant_named
-from raftproof.checking.raft.selection import select_properties
 from raftproof.checking.raft.simulation import RATES, WalkRecorder, statistics
+from raftproof.checking.raft.stages.deviations import consequence_of, is_deviation
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.common.randomness import seed_of_walk

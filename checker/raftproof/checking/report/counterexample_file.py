@@ -16,13 +16,13 @@ from raftproof.checking.engine.counterexamples import counterexample, execute, e
 from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery import RECOVERY
+from raftproof.checking.raft.macro_steps import Rounds
 from raftproof.checking.raft.mutants import mutant_named
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelInput, without_custom_fields
 from raftproof.checking.raft.properties import property_named
-from raftproof.checking.raft.rounds import Rounds
 from raftproof.checking.raft.rules import split_name, variant_name, variant_named
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report.document import SCHEMA, counterexample_document

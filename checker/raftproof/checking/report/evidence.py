@@ -8,11 +8,11 @@ from itertools import combinations
 from typing import NamedTuple
 
 from raftimpl.core import types as core
-from raftproof.checking.raft.labels import command_text
+from raftproof.checking.raft.notation import command_text
 from raftproof.checking.raft.process import ModelNode
 from raftproof.checking.raft.properties.invariants import log_matching
+from raftproof.checking.raft.property_views import entries_on_disk, is_leader, log_of
 from raftproof.checking.raft.system import HistoryVariables
-from raftproof.checking.raft.views import entries_on_disk, is_leader, log_of
 from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
 from raftspec import properties
 

@@ -17,9 +17,9 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Counterexample, GlobalState
 from raftproof.checking.engine.monitor import ARGUMENTS
 from raftproof.checking.raft import Bounds, RaftLabels, raft_properties
-from raftproof.checking.raft.labels import PER_SERVER_FIELDS
 from raftproof.checking.raft.liveness.changed_rules import ChangedRules
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifting_text
+from raftproof.checking.raft.notation import PER_SERVER_FIELDS
 from raftproof.checking.raft.process import (
     Crash,
     ExtraRequest,

@@ -12,19 +12,26 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raftproof.checking.engine import MODES, Mode, Result, TooManyStatesError
-from raftproof.checking.engine.checking import run_check
 from raftproof.checking.engine.modes import require_mergeable_states
+from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import MAX_PERMUTATIONS
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.check.quick_bounds import choose_quick_bounds, next_larger_bounds
-from raftproof.checking.raft.check.route import LevelResult, RaftCheck, Resources, new_check, plan_levels, run_levels
-from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.properties import on_request, raft_properties
+from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules import variant_name, variant_named
-from raftproof.checking.raft.selection import select_properties
+from raftproof.checking.raft.stages.pipeline import (
+    LevelResult,
+    RaftCheck,
+    Resources,
+    new_check,
+    plan_levels,
+    run_levels,
+)
+from raftproof.checking.raft.stages.quick_bounds import choose_quick_bounds, next_larger_bounds
 from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, collect_results
-from raftproof.checking.raft.suite.runs import run_suite
+from raftproof.checking.raft.suite.runner import run_suite
 from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report import dot, graphml

@@ -11,9 +11,9 @@ import typer
 from raftproof.checking.engine import Mode, Result
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
-from raftproof.checking.raft.check.route import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
 from raftproof.checking.raft.rules import variant_options
-from raftproof.checking.raft.terms import UNCOUNTED
+from raftproof.checking.raft.stages.pipeline import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
+from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.checking.report.commands.levels import (
     level_line,
     level_words,

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from raftproof.checking.raft.check.deviations import is_deviation
+from raftproof.checking.raft.stages.deviations import is_deviation
 from raftproof.checking.report import counterexample_file
 from raftproof.checking.report.commands.replay import replay_text
 from raftproof.cli import options as o

@@ -9,8 +9,8 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.checking import engine
+from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules import code_of, variant_name, variant_named, variant_text
-from raftproof.checking.raft.selection import select_properties
 from raftproof.checking.raft.simulation import SHARES, WalkRecorder, budgets
 from raftproof.checking.raft.walks import RaftWalks
 from raftproof.checking.report.commands.model_check import model_report

@@ -5,7 +5,7 @@ from functools import partial
 
 from raftproof.checking.raft.process import Crash
 from raftproof.checking.raft.suite import SUITE
-from raftproof.checking.raft.suite.probes import Clues, probe_all
+from raftproof.checking.raft.suite.rule_comparison import Clues, probe_all
 from raftproof.common.tasks import Tasks
 from raftproof.proving.code import theorems as code
 from raftproof.proving.liveness import theorems as liveness

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from raftimpl.core import types as core
 from raftproof.checking.engine import Event
-from raftproof.checking.engine.protocol import SearchAborted
+from raftproof.checking.engine.interface import SearchAborted
 from raftproof.checking.explorer.addresses import Cursor
 from raftproof.checking.explorer.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
 from raftproof.checking.explorer.limits import ExplorerLimits

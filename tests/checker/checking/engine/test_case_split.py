@@ -11,10 +11,10 @@ from hypothesis import given, settings
 
 from raftproof import FORBID, Property, Result, Step, System
 from raftproof.checking.engine.case_split import Case, CaseSplit
-from raftproof.checking.engine.checking import run_check
+from raftproof.checking.engine.runner import run_check
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.common.budget import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
 from raftproof.common.tasks import Tasks
 from tests.conftest import cases

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from raftproof import Network, Property, System, check
 from raftproof.checking.engine.counterexamples import execute, first_violation
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.reference import ReferenceSearch
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.budget import SearchLimits

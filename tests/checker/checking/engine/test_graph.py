@@ -37,7 +37,7 @@ from raftproof.checking.engine import GlobalState
 from raftproof.checking.engine.monitor import ARGUMENTS
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
-from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelNode
 from raftproof.checking.report import PlainLabels, dot, graphml
 from raftproof.checking.report.labels import messages_in_flight

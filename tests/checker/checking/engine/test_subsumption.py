@@ -13,9 +13,9 @@ from examples import paxos_plain
 from raftproof import Deliver, ModelError, Property, Send, Step, System, always, always_step, check, sometimes
 from raftproof.checking.engine import Result, modes
 from raftproof.checking.engine.abstraction.steps import StepTable
-from raftproof.checking.engine.checking import run_check
 from raftproof.checking.engine.counterexamples import execute, first_violation
 from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
 from raftproof.checking.engine.subsumption.relevance import Relevance

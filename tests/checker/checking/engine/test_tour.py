@@ -6,7 +6,7 @@ import pytest
 
 from raftproof import Network, Process, Result, Send, Step, System, always
 from raftproof.checking.engine import Event
-from raftproof.checking.engine.checking import run_check
+from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.tour import Tour
 from raftproof.common.errors import UsageError
 from raftproof.model import Deliver

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from examples import lease_lock
-from raftproof.checking.explorer import cluster_explorer, history
+from raftproof.checking.explorer import behaviour_cache, cluster_explorer
 from raftproof.checking.explorer.goals import find
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
@@ -129,8 +129,8 @@ def test_an_impossible_address_is_refused(address: str) -> None:
 
 
 def test_a_long_behaviour_needs_no_more_work_per_step(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(history, "MAX_SHOWN_STEPS", 5)
-    monkeypatch.setattr(history, "MAX_SHOWN_ENTRIES", 2)
+    monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_STEPS", 5)
+    monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_ENTRIES", 2)
     monkeypatch.setattr(cluster_explorer, "MESSAGES_PER_SERVER", 2)
     explorer = RaftExplorer(BOUNDS)
     before = play(explorer, FIRST_COMMIT, 50)

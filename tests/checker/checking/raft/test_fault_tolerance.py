@@ -27,7 +27,7 @@ from raftimpl.timers import Timers, TimerState
 from raftproof import System, always_step, check
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.fault_tolerance import RUNS, FailureTable, RowBuilder, explore_failures, runs_with_changes

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import check
-from raftproof.checking.engine.checking import run_check
+from raftproof.checking.engine.runner import run_check
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.mutants import MUTANTS

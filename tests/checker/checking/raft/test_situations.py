@@ -10,12 +10,12 @@ import pytest
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import Bounds, raft_system
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.coverage.features import FEATURES, PAIRS
 from raftproof.checking.raft.coverage.situations import OF_ROLES, REASONS, UNREACHABLE, count_situations, situations_of
 from raftproof.checking.raft.coverage.tours import TOURS
-from raftproof.checking.raft.rounds import Rounds
+from raftproof.checking.raft.macro_steps import Rounds
 from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import SUITE, Exploration, pairs_within
 from raftproof.checking.raft.system import LIMITED_BY
 from tests.conftest import ROOT

@@ -13,11 +13,11 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.check.deviations import KnownDeviation, kind_of_deviation
-from raftproof.checking.raft.check.route import new_check
 from raftproof.checking.raft.process import has_fixed_members
+from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_deviation
+from raftproof.checking.raft.stages.pipeline import new_check
 from raftproof.checking.raft.suite import SUITE, Exploration
-from raftproof.checking.raft.suite.runs import run_suite
+from raftproof.checking.raft.suite.runner import run_suite
 from raftproof.checking.raft.suite.sampling import SampledCheck
 from raftproof.common.tasks import Tasks
 from tests.checker.cli.test_cli import run
@@ -58,8 +58,8 @@ def own_module(write_module: Callable[[str, str], None]) -> None:
 
 @pytest.fixture
 def few_continuations(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.check.deviations.CONTINUATIONS", 5)
-    monkeypatch.setattr("raftproof.checking.raft.check.deviations.LIVENESS_CONTINUATIONS", 1)
+    monkeypatch.setattr("raftproof.checking.raft.stages.deviations.CONTINUATIONS", 5)
+    monkeypatch.setattr("raftproof.checking.raft.stages.deviations.LIVENESS_CONTINUATIONS", 1)
 
 
 def answer(command: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
@@ -88,7 +88,7 @@ def test_a_message_with_custom_fields_is_no_violation_and_replays(capsys: Captur
 
 @pytest.mark.thorough
 def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.check.route.consequence_of", lambda *_: None)
+    monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.consequence_of", lambda *_: None)
     code, document = answer("check --mutant count-old-votes --writes 0 --crashes 0", capsys)
     assert (code, document["counterexample"]["property"]) == (1, "Election Safety")
 
@@ -163,7 +163,7 @@ def test_servers_that_let_a_timeout_pass_are_live(capsys: Capture) -> None:
 
 @pytest.mark.usefixtures("few_continuations")
 def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.suite.runs.WAVE_ENDS", (1,))
+    monkeypatch.setattr("raftproof.checking.raft.suite.runner.WAVE_ENDS", (1,))
     small = Exploration("small", Bounds(servers=2, terms=1, writes=0))
     larger = Exploration("larger", Bounds(servers=3, terms=1, writes=0))
     running = run_suite([small, small, larger], Tasks(), "different:FollowersCommitAndReadsWait")

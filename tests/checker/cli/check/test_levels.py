@@ -13,7 +13,7 @@ import pytest
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.check.route import LevelResult, RaftCheck, plan_levels, result_without_statistics
+from raftproof.checking.raft.stages.pipeline import LevelResult, RaftCheck, plan_levels, result_without_statistics
 from raftproof.checking.report.commands.levels import level_words
 from raftproof.common.budget import INTERRUPTED, SEARCH_CLOCK
 from raftproof.common.tasks import Tasks, WorkerLostError
@@ -151,7 +151,7 @@ def test_variables_mode_is_refused_before_the_bounds_are_printed(capsys: Capture
 
 
 def test_memory_is_limited_by_default(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.check.route.default_memory", lambda: 1)
+    monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.default_memory", lambda: 1)
     assert answer(THREE_LEVELS, capsys)[1]["limit"] == "max_memory=1"
 
 
@@ -188,7 +188,7 @@ def test_a_violation_beyond_a_level_is_not_attributed_to_that_level(capsys: Capt
 
 
 def test_a_deviation_is_still_reported_after_a_limit(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.check.route.consequence_of", lambda *_: None)
+    monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.consequence_of", lambda *_: None)
     fail_at(2, KeyboardInterrupt, monkeypatch)
     code, document = answer("check --servers 3 --mutant vote-for-whoever-asks-first", capsys)
     assert (code, verdicts(document)) == (3, ["deviates", "inconclusive"])

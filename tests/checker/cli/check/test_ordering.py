@@ -11,15 +11,15 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.check.deviations import KnownDeviation
-from raftproof.checking.raft.check.route import new_check
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.process import Crash
+from raftproof.checking.raft.stages.deviations import KnownDeviation
+from raftproof.checking.raft.stages.pipeline import new_check
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.ordering import COSTS_S, likely_explorations
-from raftproof.checking.raft.suite.probes import Clues, Difference, probe_all
 from raftproof.checking.raft.suite.results import collect_results
-from raftproof.checking.raft.suite.runs import SuiteRun, plan_waves
+from raftproof.checking.raft.suite.rule_comparison import Clues, Difference, probe_all
+from raftproof.checking.raft.suite.runner import SuiteRun, plan_waves
 from raftproof.cli.prove.ordering import suspects_from
 from raftproof.common.budget import Budget, SearchLimits
 from raftproof.common.tasks import Tasks

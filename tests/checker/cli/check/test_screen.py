@@ -16,7 +16,7 @@ import typer
 from raftproof.checking.engine import Result
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.suite import Exploration
-from raftproof.checking.raft.suite.runs import SuiteTask, run_task
+from raftproof.checking.raft.suite.runner import SuiteTask, run_task
 from raftproof.cli.progress import ERASE_LINE, status_on_stderr
 from raftproof.common.report.wrapping import abridged, terminal_columns
 from raftproof.common.tasks import Tasks
@@ -98,7 +98,7 @@ def test_ctrl_c_keeps_the_finished_explorations(monkeypatch: pytest.MonkeyPatch,
             raise KeyboardInterrupt
         return run_task(task)
 
-    monkeypatch.setattr("raftproof.checking.raft.suite.runs.run_task", run_two_tasks)
+    monkeypatch.setattr("raftproof.checking.raft.suite.runner.run_task", run_two_tasks)
     code, out = run_on_screen("check", capsys)
     assert code == 3
     assert "\n  ✓✓ (2 of 5)\n" in out

@@ -11,7 +11,7 @@ import pytest
 from raftproof.checking.raft import MUTANTS, Bounds
 from raftproof.checking.raft.coverage.source import Coverage
 from raftproof.checking.raft.suite import SUITE, Exploration
-from raftproof.checking.raft.suite.runs import run_suite
+from raftproof.checking.raft.suite.runner import run_suite
 from raftproof.common.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.detectors import DETECTORS
@@ -318,7 +318,7 @@ def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, explo
 def test_coverage_is_measured_until_it_has_no_gap(
     gaps: tuple[Any, ...], measured: list[bool], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.suite.runs.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
+    monkeypatch.setattr("raftproof.checking.raft.suite.runner.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
     tiny = Exploration("tiny", Bounds(servers=1, terms=1, writes=0))
     assert [result is not None and bool(result.arcs) for _, result in run_suite([tiny, tiny], Tasks())] == measured
 

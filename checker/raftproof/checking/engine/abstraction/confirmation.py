@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 from typing import NamedTuple
 
-from raftproof.checking.engine.abstraction.names import Naming, StateName
+from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 from raftproof.checking.engine.abstraction.steps import StepTable
-from raftproof.checking.engine.behaviour import MAX_CACHED, kind_of
 from raftproof.checking.engine.counterexamples import counterexample
+from raftproof.checking.engine.execution import MAX_CACHED, kind_of
 from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import LocalMove, Semantics

@@ -9,8 +9,8 @@ from collections.abc import Callable, Collection
 from functools import cache
 from typing import NamedTuple
 
+from raftproof.checking.engine.abstraction.epochs import RoundSteps
 from raftproof.checking.engine.abstraction.numbering import bits_of
-from raftproof.checking.engine.abstraction.rounds import RoundSteps
 from raftproof.checking.engine.abstraction.voting import Stance, permits_vote
 
 NodeSet = frozenset[int]

@@ -5,17 +5,17 @@ from functools import cache, partial
 from itertools import product
 
 from raftproof.checking.engine.abstraction.confirmation import GuidedSearch, Waypoint, WaypointGraph
+from raftproof.checking.engine.abstraction.epochs import RoundSteps
 from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
-from raftproof.checking.engine.abstraction.names import Naming, StateName
-from raftproof.checking.engine.abstraction.rounds import RoundSteps
+from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 from raftproof.checking.engine.abstraction.states import AbstractState, RoundStates
 from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable
 from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
 from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import witness_depth
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.monitor import Monitor
-from raftproof.checking.engine.protocol import SearchOptions
 from raftproof.checking.engine.result import TOO_LARGE, Counterexample, may_be_unreachable, may_be_violated
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from functools import cache, lru_cache
 from typing import NamedTuple
 
+from raftproof.checking.engine.abstraction.epochs import RoundSteps
 from raftproof.checking.engine.abstraction.local_search import Exit, LocalPosition, LocalSearch, NodeSet
-from raftproof.checking.engine.abstraction.names import Naming, StateName
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, bits_of, mask_of
-from raftproof.checking.engine.abstraction.rounds import RoundSteps
+from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 
 MAX_CACHED_NAMES = 200_000
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from msgspec import Struct, structs
 
-from raftproof.checking.engine.audit.variables import ChangedVariable, Variables
+from raftproof.checking.engine.audit.hidden_state import ChangedVariable, Variables
 from raftproof.checking.engine.semantics import (
     Semantics,
     describe,

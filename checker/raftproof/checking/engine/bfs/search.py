@@ -24,8 +24,8 @@ from typing import NamedTuple
 import numpy as np
 
 from raftproof.checking.engine.audit.determinism import Answers
-from raftproof.checking.engine.audit.growth import GrowthDetector
-from raftproof.checking.engine.audit.orbits import verify_symmetric
+from raftproof.checking.engine.audit.network_growth import GrowthDetector
+from raftproof.checking.engine.audit.symmetry import verify_symmetric
 from raftproof.checking.engine.bfs import kernels
 from raftproof.checking.engine.bfs.batches import CHUNKS, Chunk, Threads, count_stuck
 from raftproof.checking.engine.bfs.inboxes import Choices, Inboxes
@@ -40,10 +40,10 @@ from raftproof.checking.engine.bfs.kernels import (
 )
 from raftproof.checking.engine.bfs.shards import Shard
 from raftproof.checking.engine.counterexamples import counterexample
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.jit.cache import claim_first_use
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.checking.engine.monitor import Monitor
-from raftproof.checking.engine.protocol import SearchOptions
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, may_lose
 from raftproof.checking.engine.shrinking import shrink_behaviour

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import NamedTuple
 
-from raftproof.checking.engine.behaviour import Execution, InputKinds, TakenEvent
+from raftproof.checking.engine.execution import Execution, InputKinds, TakenEvent
 from raftproof.checking.engine.result import Event
 from raftproof.checking.engine.semantics import may_lose
 from raftproof.common.arguments import checks_arguments

@@ -11,9 +11,9 @@ from random import Random
 from typing import Any, Literal, NamedTuple
 
 from raftproof.checking.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
-from raftproof.checking.engine.audit.variables import Variables
-from raftproof.checking.engine.behaviour import MAX_CACHED, Execution
+from raftproof.checking.engine.audit.hidden_state import Variables
 from raftproof.checking.engine.counterexamples import counterexample, explained
+from raftproof.checking.engine.execution import MAX_CACHED, Execution
 from raftproof.checking.engine.monitor import Monitor, require_distinct_names
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics

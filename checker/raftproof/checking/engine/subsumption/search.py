@@ -16,8 +16,8 @@ from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, AlarmError, 
 from raftproof.checking.engine.abstraction.symmetry_check import verify_constraint, verify_inputs
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation, witness_depth
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.monitor import Monitor
-from raftproof.checking.engine.protocol import SearchOptions
 from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.shrinking import shrink_behaviour

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from raftimpl.core import types as core
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.process import Crash, ModelNode, is_delivery
-from raftproof.checking.raft.views import is_leader
+from raftproof.checking.raft.property_views import is_leader
 
 MIN_SERVERS = 3
 """Features meet only in a cluster of this size. In a smaller one, no voter can be left behind."""

@@ -18,8 +18,8 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.tour import Tour
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import LARGE_CLUSTERS
+from raftproof.checking.raft.macro_steps import VOTING, Group, Rounds
 from raftproof.checking.raft.process import MAX_REFUSED, Crash, HearsLeader
-from raftproof.checking.raft.rounds import VOTING, Group, Rounds
 from raftspec.quorum import majority
 
 VOTERS = (0, 1, 2)

@@ -15,7 +15,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine.semantics import describe
-from raftproof.checking.raft.labels import BOOKKEEPING, RaftLabels
+from raftproof.checking.raft.notation import BOOKKEEPING, RaftLabels
 from raftproof.checking.raft.process import sends_of, without_custom_fields
 from raftproof.common.wording import listed
 

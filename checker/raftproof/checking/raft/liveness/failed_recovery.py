@@ -9,10 +9,16 @@ from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers
 from raftproof.checking.raft.liveness.changed_rules import Overrides
-from raftproof.checking.raft.liveness.cluster import TICK_S, ModelDriver, Reaction
 from raftproof.checking.raft.liveness.faults import server_names
+from raftproof.checking.raft.liveness.recovery_survey import (
+    HORIZON_IN_LIMITS,
+    RUNS_FOR_MEAN,
+    Measurement,
+    Trial,
+    measure,
+)
 from raftproof.checking.raft.liveness.stuck_runs import TakenStep, explain_stuck_run
-from raftproof.checking.raft.liveness.survey import HORIZON_IN_LIMITS, RUNS_FOR_MEAN, Measurement, Trial, measure
+from raftproof.checking.raft.liveness.timed_cluster import TICK_S, ModelDriver, Reaction
 from raftproof.common.wording import counted, listed
 
 SHOWN_TIMEOUTS = 40

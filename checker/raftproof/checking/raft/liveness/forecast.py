@@ -18,8 +18,12 @@ from raftimpl.core.checks import leads
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.node.limits import Limits
 from raftimpl.timers import TimerState
-from raftproof.checking.raft.liveness.chain import MAX_EXACT_SERVERS, RecoveryChains
-from raftproof.checking.raft.liveness.cluster import (
+from raftproof.checking.raft.liveness.effects import differ
+from raftproof.checking.raft.liveness.faults import LastingFault
+from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, RecoveryChains
+from raftproof.checking.raft.liveness.recovery_survey import HORIZON_IN_LIMITS
+from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
+from raftproof.checking.raft.liveness.timed_cluster import (
     MAX_EVENTS_PER_TICK,
     PROBE_HEARTBEATS,
     TICK_S,
@@ -32,10 +36,6 @@ from raftproof.checking.raft.liveness.cluster import (
     TimedCluster,
     TimedEvent,
 )
-from raftproof.checking.raft.liveness.effects import differ
-from raftproof.checking.raft.liveness.faults import LastingFault
-from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
-from raftproof.checking.raft.liveness.survey import HORIZON_IN_LIMITS
 from raftproof.common.errors import ModelError
 from raftspec.properties import ELECTION_SAFETY, STATE_MACHINE_SAFETY
 

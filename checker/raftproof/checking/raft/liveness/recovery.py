@@ -10,11 +10,11 @@ from functools import cached_property, partial
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.liveness.cluster import Servers
 from raftproof.checking.raft.liveness.failed_recovery import explain_failed_recovery
-from raftproof.checking.raft.liveness.survey import Measurement, RecoverySurvey, kind_of_state
+from raftproof.checking.raft.liveness.recovery_survey import Measurement, RecoverySurvey, kind_of_state
+from raftproof.checking.raft.liveness.timed_cluster import Servers
 from raftproof.checking.raft.process import has_majorities, members_in, whole
-from raftproof.checking.raft.views import entries_committed
+from raftproof.checking.raft.property_views import entries_committed
 from raftproof.model import Property, always
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec import properties

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.timers import TimerState
-from raftproof.checking.raft.liveness.cluster import Reaction, Servers, TimedCluster, TimedEvent, TimedState
+from raftproof.checking.raft.liveness.timed_cluster import Reaction, Servers, TimedCluster, TimedEvent, TimedState
 
 STEADY_TIMEOUTS = 4
 """A run has recovered once writes have been possible for this long. In this time, every timer can expire twice."""

@@ -16,7 +16,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
 from raftproof.checking.engine import Counterexample
-from raftproof.checking.engine.audit.orbits import Call, Orbits
+from raftproof.checking.engine.audit.symmetry import Call, Orbits
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor, describe, execute_step
 from raftproof.checking.engine.symmetry import Symmetry
@@ -30,7 +30,7 @@ from raftproof.checking.raft.process import (
     has_majorities,
     members_in,
 )
-from raftproof.checking.raft.views import log_of
+from raftproof.checking.raft.property_views import log_of
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System, Value
 
 MORE_TERMS = 2

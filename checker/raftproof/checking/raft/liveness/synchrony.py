@@ -22,8 +22,9 @@ from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.stuck_runs import TakenStep, explain_stuck_run
+from raftproof.checking.raft.macro_steps import MAX_TIMEOUTS
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import (
     ModelNode,
     RaftProcess,
@@ -34,7 +35,6 @@ from raftproof.checking.raft.process import (
     members_in,
     whole,
 )
-from raftproof.checking.raft.rounds import MAX_TIMEOUTS
 from raftproof.model import Deliver, Property, always
 from raftspec import properties
 

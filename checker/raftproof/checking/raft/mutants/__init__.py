@@ -1,7 +1,14 @@
 """Mutants: bugs from real Raft implementations, each as one changed rule, and harmless changes that must pass."""
 
 # The modules fill the catalogue, in this order.
-from raftproof.checking.raft.mutants import safety, situations, contract, liveness, joint, flow, timing, harmless  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import safety  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import rare_situations  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import contract  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import liveness  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import joint  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import flow  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import timing  # noqa: F401  # isort: skip
+from raftproof.checking.raft.mutants import harmless  # noqa: F401  # isort: skip
 from raftproof.checking.raft.mutants.catalogue import MUTANTS, ONLY_LIVENESS, Mutant, mutant_named
 
 __all__ = ["MUTANTS", "ONLY_LIVENESS", "Mutant", "mutant_named"]

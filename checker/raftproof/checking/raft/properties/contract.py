@@ -14,7 +14,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads, number_faults
 from raftimpl.core.flow import WINDOW
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import (
     NOT_OF_THE_CORE,
     ExtraRequest,

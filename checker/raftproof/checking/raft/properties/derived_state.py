@@ -27,10 +27,10 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.changed_rules import outcome_of
+from raftproof.checking.raft.macro_steps import MAX_TIMEOUTS
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import sends_of
-from raftproof.checking.raft.rounds import MAX_TIMEOUTS
 from raftproof.common.wording import listed
 from raftproof.model import Property, always
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG

@@ -15,8 +15,7 @@ from raftimpl.core.checks import INVARIANTS, one_vote_per_term, terms_never_go_b
 from raftimpl.core.types import Step as CoreStep
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.process import NOT_OF_THE_CORE, ModelInput, ModelNode, members_in
-from raftproof.checking.raft.system import Committed, Election, ModelRead
-from raftproof.checking.raft.views import (
+from raftproof.checking.raft.property_views import (
     LeaderView,
     applied,
     entries_committed,
@@ -25,6 +24,7 @@ from raftproof.checking.raft.views import (
     log_of,
     nothing,
 )
+from raftproof.checking.raft.system import Committed, Election, ModelRead
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
 from raftproof.proving.flexible_quorums import FlexibleQuorums

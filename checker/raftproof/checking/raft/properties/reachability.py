@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from raftimpl.core import types as core
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.process import Crash, ModelNode, is_delivery
-from raftproof.checking.raft.views import (
+from raftproof.checking.raft.property_views import (
     applied,
     entries_committed,
     is_leader,

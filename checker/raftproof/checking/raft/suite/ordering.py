@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.liveness.synchrony import LIVENESS
 from raftproof.checking.raft.suite.explorations import Exploration
-from raftproof.checking.raft.suite.probes import Clues, Difference
+from raftproof.checking.raft.suite.rule_comparison import Clues, Difference
 
 COSTS_S = {
     "timers without PreVote": 9,

@@ -24,12 +24,12 @@ from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.check.deviations import tightened, tolerating
-from raftproof.checking.raft.check.route import RaftCheck
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
+from raftproof.checking.raft.macro_steps import Group, RandomRounds, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
 from raftproof.checking.raft.properties import safety
-from raftproof.checking.raft.rounds import Group, RandomRounds, kind_of_input
+from raftproof.checking.raft.stages.deviations import tightened, tolerating
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
 from raftproof.common.errors import ModelError, UsageError

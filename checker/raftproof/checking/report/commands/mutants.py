@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.mutant_checks import CheckedMutant, MutantsResult
 from raftproof.checking.raft.mutants import Mutant
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.document import result_document

@@ -11,15 +11,15 @@ from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import SituationCount, count_situations
 from raftproof.checking.raft.coverage.source import Coverage, coverage_of
-from raftproof.checking.raft.labels import RaftLabels
-from raftproof.checking.raft.liveness.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
-from raftproof.checking.raft.liveness.survey import (
+from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
+from raftproof.checking.raft.liveness.recovery_survey import (
     CHAIN_TICKS_PER_TIMEOUT,
     MAX_EXPECTED_TIMEOUTS,
     MAX_EXPECTED_TIMEOUTS_WITH_PAUSES,
     SurveyCounts,
 )
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import has_fixed_members
 from raftproof.checking.raft.properties import ABOUT_MAJORITIES, raft_properties
 from raftproof.checking.raft.rules import split_name, variant_named, variant_options, variant_text

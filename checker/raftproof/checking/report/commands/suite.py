@@ -6,9 +6,9 @@ from typing import Any
 
 from raftproof.checking.engine import Result
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
-from raftproof.checking.raft.liveness.survey import SurveyCounts
+from raftproof.checking.raft.liveness.recovery_survey import SurveyCounts
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.rules import describe_variant
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property

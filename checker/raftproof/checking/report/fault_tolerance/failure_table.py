@@ -9,8 +9,8 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.raft.fault_tolerance import NO_EFFECT, Cell, CellExample, FailureRow, FailureTable, cluster_text
-from raftproof.checking.raft.labels import RaftLabels
 from raftproof.checking.raft.liveness.survivors import FAILED, MORE_TERMS, more_terms
+from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelNode
 from raftproof.checking.raft.rules import describe_variant, variant_options
 from raftproof.checking.report.behaviour import Behaviour

@@ -11,11 +11,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
-from raftproof.checking.engine.protocol import SearchAborted
+from raftproof.checking.engine.interface import SearchAborted
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.process import CrashWithin, ModelNode, changed, command, joint_changes_within, members_in
+from raftproof.checking.raft.property_views import is_leader
 from raftproof.checking.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ModelReadAnswer
-from raftproof.checking.raft.views import is_leader
 from raftproof.judging.adapter.cluster import mismatch
 from raftproof.judging.adapter.model_checking.library_states import (
     Library,

@@ -15,6 +15,7 @@ from raftproof.checking.raft.process import CrashWithin, ModelNode
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.invariants import acknowledged_writes_are_never_lost
 from raftproof.checking.raft.properties.reachability import may_install_snapshots
+from raftproof.checking.raft.property_views import entries_committed, nothing
 from raftproof.checking.raft.symmetry import permute_node
 from raftproof.checking.raft.system import (
     ActionLabel,
@@ -23,7 +24,6 @@ from raftproof.checking.raft.system import (
     abstraction_key,
     permute_raft,
 )
-from raftproof.checking.raft.views import entries_committed, nothing
 from raftproof.judging.adapter.model_checking.process import (
     LibraryMessage,
     LibraryNode,

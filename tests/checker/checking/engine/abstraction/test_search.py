@@ -11,7 +11,7 @@ from raftproof import Deliver, Network, Property, SearchProgress, Send, Step, Sy
 from raftproof.checking.engine.abstraction import local_search
 from raftproof.checking.engine.abstraction.confirmation import GuidedSearch
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from raftproof.common.errors import UsageError
 from tests.conftest import cases

@@ -10,7 +10,7 @@ from raftproof import Result, check, recoverable
 from raftproof.checking.engine.bfs import recovery
 from raftproof.checking.engine.bfs.search import BfsSearch
 from raftproof.checking.engine.bfs.shards import Shard
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.tables.transitions import Tables
 from raftproof.common.budget import Budget, Limit, LimitKind, MemoryLimitError, SearchLimits, peak_memory
 from tests.support.models.monoraft import monoraft

@@ -28,9 +28,9 @@ from raftproof import (
     sometimes,
 )
 from raftproof.checking.engine import Event, Faults, shrinking
-from raftproof.checking.engine.behaviour import Execution, kind_of
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.execution import Execution, kind_of
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.reference import ReferenceSearch
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour

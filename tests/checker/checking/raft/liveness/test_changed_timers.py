@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Expiry, Timers, TimerState
-from raftproof.checking.raft.liveness import chain
+from raftproof.checking.raft.liveness import markov_chain
 from raftproof.checking.raft.liveness.faults import LastingFault
 from raftproof.checking.raft.liveness.forecast import FaultScenario, Forecaster
 
@@ -55,7 +55,7 @@ class AccumulatingTimers(Timers):
     ],
 )
 def test_random_runs_decide(timers: type[Timers], outcome: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(chain, "MAX_NEW_OUTCOMES", 30_000)
+    monkeypatch.setattr(markov_chain, "MAX_NEW_OUTCOMES", 30_000)
     forecaster = Forecaster(type("Changed", (Raft,), {"timers": timers}), 3, pre_vote=True)
     forecast = forecaster.predict(FaultScenario(3, LastingFault(down=frozenset({0}))), runs=20)
     assert (forecast.outcome, forecast.exact_mean) == (outcome, None)

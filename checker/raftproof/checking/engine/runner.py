@@ -12,13 +12,13 @@ from functools import cache, partial
 from typing import Any
 
 from raftproof.checking.engine.audit.determinism import verify_deterministic
+from raftproof.checking.engine.audit.hidden_state import Variables
 from raftproof.checking.engine.audit.unused import Usage
-from raftproof.checking.engine.audit.variables import Variables
 from raftproof.checking.engine.counterexamples import counterexample, explained
+from raftproof.checking.engine.interface import Engine, SearchAborted, SearchOptions
 from raftproof.checking.engine.liveness import Behaviours, EventGraph
 from raftproof.checking.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
 from raftproof.checking.engine.monitor import require_distinct_names
-from raftproof.checking.engine.protocol import Engine, SearchAborted, SearchOptions
 from raftproof.checking.engine.result import TOO_LARGE, Covered, Result, Unused, may_be_unreachable
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.tour import Tour, TourSearch

@@ -10,7 +10,7 @@ from dataclasses import replace
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.properties import on_request, raft_properties
-from raftproof.checking.raft.selection import select_properties
+from raftproof.checking.raft.property_selection import select_properties
 from raftproof.common.errors import UsageError
 
 SMALLER_LEVELS = (

@@ -8,8 +8,8 @@ looks for evidence: a loop that only adds messages.
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
-from raftproof.checking.engine.behaviour import Execution
 from raftproof.checking.engine.counterexamples import counterexample
+from raftproof.checking.engine.execution import Execution
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.budget import Limit, LimitError, LimitKind, SearchLimits

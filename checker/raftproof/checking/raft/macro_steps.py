@@ -13,7 +13,7 @@ from typing import Any
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftproof.checking.engine import Event
-from raftproof.checking.engine.behaviour import Execution, TakenEvent
+from raftproof.checking.engine.execution import Execution, TakenEvent
 from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds

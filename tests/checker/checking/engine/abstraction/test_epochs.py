@@ -31,7 +31,7 @@ from raftproof.checking.engine import GlobalState
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
 from raftproof.checking.engine.abstraction.steps import ClockReading
 from raftproof.checking.engine.abstraction.voting import permits_vote, voting_cases
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.common.budget import LimitError, SearchLimits
 from raftproof.common.errors import UsageError

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.timers import LEADERLESS_ELECTION_TIMEOUTS, Timers, TimerState
-from raftproof.checking.raft.liveness.cluster import (
+from raftproof.checking.raft.liveness.faults import LastingFault
+from raftproof.checking.raft.liveness.timed_cluster import (
     ModelDriver,
     Reaction,
     Servers,
@@ -24,7 +25,6 @@ from raftproof.checking.raft.liveness.cluster import (
     TimedEvent,
     TimedState,
 )
-from raftproof.checking.raft.liveness.faults import LastingFault
 
 MAX_EXACT_SERVERS = 3
 """The chain of more live servers takes too long to build."""

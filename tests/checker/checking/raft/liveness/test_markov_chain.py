@@ -7,11 +7,11 @@ from statistics import fmean
 import pytest
 
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.liveness import chain
-from raftproof.checking.raft.liveness.chain import RecoveryChains, solve_component
-from raftproof.checking.raft.liveness.cluster import ModelDriver, Servers, TimedCluster
+from raftproof.checking.raft.liveness import markov_chain
 from raftproof.checking.raft.liveness.faults import LastingFault, all_topologies, draw_fault
+from raftproof.checking.raft.liveness.markov_chain import RecoveryChains, solve_component
 from raftproof.checking.raft.liveness.sampling import sample_run
+from raftproof.checking.raft.liveness.timed_cluster import ModelDriver, Servers, TimedCluster
 
 ONE_DOWN = LastingFault(down=frozenset({0}), in_step=True)
 ONE_DEAF = LastingFault(cut=frozenset({(1, 0), (2, 0)}), in_step=True)
@@ -60,7 +60,7 @@ def test_a_closed_set_with_an_outage_never_recovers_however_unlikely_it_is() -> 
 
 
 def test_a_chain_that_is_too_large_has_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(chain, "MAX_NEW_STATES", 5)
+    monkeypatch.setattr(markov_chain, "MAX_NEW_STATES", 5)
     assert RecoveryChains(ModelDriver(Raft(3))).expected_recovery(new_servers(Raft(3)), ONE_DOWN) is None
 
 

@@ -23,9 +23,9 @@ from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.process import ModelNode, command
 from raftproof.checking.raft.properties import safety
+from raftproof.checking.raft.property_views import is_leader, log_of
 from raftproof.checking.raft.symmetry import permute_entries, permute_entry
 from raftproof.checking.raft.system import BoundsConstraint, Committed, Election, permute_raft
-from raftproof.checking.raft.views import is_leader, log_of
 from raftproof.common.wording import counted, listed
 from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibition, Step, System, Voting
 from raftspec import properties

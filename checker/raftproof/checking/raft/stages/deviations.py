@@ -16,18 +16,18 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Counterexample, Event
-from raftproof.checking.engine.behaviour import MAX_CACHED, TakenEvent
 from raftproof.checking.engine.counterexamples import counterexample, execute, explained
+from raftproof.checking.engine.execution import MAX_CACHED, TakenEvent
 from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, liveness_property
+from raftproof.checking.raft.macro_steps import Group, RandomRounds, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader
 from raftproof.checking.raft.properties import raft_properties, safety
 from raftproof.checking.raft.properties.contract import CLAUSES
 from raftproof.checking.raft.properties.refinement import NAME
-from raftproof.checking.raft.rounds import Group, RandomRounds, kind_of_input
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.budget import Budget
 from raftproof.common.errors import UsageError

@@ -10,9 +10,9 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, TimerState
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.liveness import chain
+from raftproof.checking.raft.liveness import markov_chain
 from raftproof.checking.raft.liveness.recovery import RecoveryMonitor
-from raftproof.checking.raft.liveness.survey import RecoverySurvey
+from raftproof.checking.raft.liveness.recovery_survey import RecoverySurvey
 from raftproof.cli.main import main
 
 TWO_SERVERS = ("check", "--servers", "2", "--terms", "1", "--writes", "0", "--crashes", "0", "--workers", "1")
@@ -104,7 +104,7 @@ def test_invalid_timers_are_refused(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_a_chain_that_is_too_large_counts_as_sampled(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(chain, "MAX_NEW_STATES", 1)
+    monkeypatch.setattr(markov_chain, "MAX_NEW_STATES", 1)
     survey = RecoverySurvey(Raft(2), random_faults=0)
     assert survey.find_failure(tuple(map(Raft(2).start, range(2))), lambda group, _: len(group) == 2) is None
     assert survey.counts.exact_cases == 0 < survey.counts.oversized_chains <= survey.counts.sampled_cases

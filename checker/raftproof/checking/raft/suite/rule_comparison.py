@@ -21,14 +21,15 @@ from zlib import crc32
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Event
-from raftproof.checking.engine.behaviour import Execution, TakenEvent
-from raftproof.checking.engine.checking import without_garbage_collection
+from raftproof.checking.engine.execution import Execution, TakenEvent
 from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.result import GlobalState
+from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.changed_rules import Overrides
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, SynchronousCluster
+from raftproof.checking.raft.macro_steps import Group, Rounds, kind_of_input
 from raftproof.checking.raft.process import (
     NOT_OF_THE_CORE,
     Crash,
@@ -40,7 +41,6 @@ from raftproof.checking.raft.process import (
 )
 from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.properties.refinement import NAME
-from raftproof.checking.raft.rounds import Group, Rounds, kind_of_input
 from raftproof.checking.raft.rules import Variant, variant_named
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SampledRounds

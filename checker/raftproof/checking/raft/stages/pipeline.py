@@ -34,15 +34,12 @@ from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine import Counterexample, Mode, PropertyResult, Result
 from raftproof.checking.engine.case_split import WHOLE, WORKERS_LOST, Case, CaseSplit
-from raftproof.checking.engine.checking import run_check
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.modes import SearchAttempt
-from raftproof.checking.engine.protocol import SearchOptions
 from raftproof.checking.engine.result import blank_result, may_be_violated
+from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.check.cases import CaseConstraint, case_name, smaller_cases
-from raftproof.checking.raft.check.deviations import KnownDeviation, consequence_of, is_deviation, tightened, tolerating
-from raftproof.checking.raft.check.levels import smaller_levels
 from raftproof.checking.raft.coverage.source import DIFFERS, covered_by, differs_from_raft
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
@@ -50,10 +47,19 @@ from raftproof.checking.raft.process import has_fixed_members
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.reachability import reachability_of_changes
 from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules import Variant, code_of, needs_full_audit, variant_named
-from raftproof.checking.raft.selection import select_properties
+from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
+from raftproof.checking.raft.stages.deviations import (
+    KnownDeviation,
+    consequence_of,
+    is_deviation,
+    tightened,
+    tolerating,
+)
+from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
-from raftproof.checking.raft.terms import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
+from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.budget import (
     INTERRUPTED,

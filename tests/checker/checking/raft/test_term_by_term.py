@@ -12,14 +12,14 @@ from raftproof import Result
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
 from raftproof.checking.engine.case_split import WHOLE, Case
 from raftproof.checking.engine.counterexamples import execute, first_violation
-from raftproof.checking.engine.protocol import SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
-from raftproof.checking.raft.check.route import RaftCheck
+from raftproof.checking.raft.property_views import log_of
 from raftproof.checking.raft.rules import AUDITED_CORE, code_of, core_digest, variant_named
+from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.symmetry import permute_entries, permute_node
-from raftproof.checking.raft.terms import by_terms
-from raftproof.checking.raft.views import log_of
+from raftproof.checking.raft.term_by_term import by_terms
 from raftspec.properties import REFINES_THE_SPECIFICATION
 from tests.support.detectors import TERMS, mutants_detected_by
 from tests.support.exact import abstract_vectors, reachable_vectors
