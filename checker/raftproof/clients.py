@@ -98,9 +98,9 @@ class Client:
     """
 
     def __init__(self, *operations: tuple[Any, ...], eager: bool = False) -> None:
-        for each in operations:
-            if not (isinstance(each, tuple) and 2 <= len(each) <= 4 and isinstance(each[1], str)):
-                raise ModelError(f"invalid operation {each!r}: expected (server, function[, value[, key]])")
+        for operation in operations:
+            if not (isinstance(operation, tuple) and 2 <= len(operation) <= 4 and isinstance(operation[1], str)):
+                raise ModelError(f"invalid operation {operation!r}: expected (server, function[, value[, key]])")
         self._operations = operations
         self._eager = eager
 

@@ -170,7 +170,7 @@ class ActionEvaluator:
 
 def without_ghost_updates(action: Action) -> Action:
     return with_fields(
-        action, update=tuple(each for each in action.update if each.function.kind is not FunctionKind.GHOST)
+        action, update=tuple(update for update in action.update if update.function.kind is not FunctionKind.GHOST)
     )
 
 

@@ -114,7 +114,7 @@ class ActionCompiler:
         self._action = action
         self._parameters = {parameter.name: parameter.name for parameter in action.parameters}
         self._updates = {
-            each.function.name: each for each in action.update if each.function.kind is not FunctionKind.GHOST
+            update.function.name: update for update in action.update if update.function.kind is not FunctionKind.GHOST
         }
         self._is_sending = raft.append_sent.name in self._updates
 
@@ -122,7 +122,9 @@ class ActionCompiler:
         name = self._action.name
         yield f"def {name}(cluster, n, server, received, m, arguments, deviate):"
         yield "log = server.log"
-        yield from (f"{each} = arguments[{each!r}]" for each in self._parameters if each not in ("n", "m"))
+        yield from (
+            f"{parameter} = arguments[{parameter!r}]" for parameter in self._parameters if parameter not in ("n", "m")
+        )
         # Every false guard is reported, so that a waived guard cannot hide another false guard.
         for guard, formula in self._action.guard.items():
             yield f"if not {self._value(formula, self._parameters)}:"

@@ -41,7 +41,7 @@ CHANGED_BY: dict[str, tuple[str, ...]] = {
 }
 """The values that each action can change, under the names that reports use."""
 
-RULE_OF: dict[str, str] = {
+USUAL_ACTION_OF: dict[str, str] = {
     "term": "UpdateTerm",
     "vote": "HandleRequestVote",
     "role": "BecomeLeader",
@@ -121,7 +121,7 @@ class ActionSequence:
         the violation blames the action that normally changes the variable.
         """
         changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
-        action = changing[-1] if changing else RULE_OF[name]
+        action = changing[-1] if changing else USUAL_ACTION_OF[name]
         known = "none" if known is None else known
         reported = "none" if reported is None else reported
         if not self.taken:

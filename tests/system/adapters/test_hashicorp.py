@@ -8,7 +8,7 @@ import pytest
 from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.threads.api import replay_threads
-from raftproof.judging.threads.generator import INGREDIENTS, RANDOM_ROUNDS, schedule_for
+from raftproof.judging.threads.generator import FAULT_KINDS, RANDOM_FAULTS, schedule_for
 from raftproof.judging.threads.monitor import SNAPSHOT_LOOP, violations_in
 from raftproof.judging.threads.program import build_simulation
 from raftproof.judging.threads.reproductions import detailed_run
@@ -42,14 +42,14 @@ def test_a_saved_schedule_shows_its_bug(name: str) -> None:
     rule, function = BUGS[name]
     found = replay_threads(FOLDER, FOLDER / f"reproductions/{name}.json").findings[0].main
     assert found.symptom.rule == rule
-    assert any(function in each.event.place for each in found.timeline)
+    assert any(function in each.event.place for each in found.shown_steps)
 
 
 @pytest.mark.usefixtures("half_written_vote")
 def test_seeds_repeat_and_random_rounds_find_the_loop_of_snapshots(tmp_path: Path) -> None:
     program = build_simulation(FOLDER, tmp_path)
-    generated = (schedule_for(seed, INGREDIENTS) for seed in range(1, 400))
-    schedules = [schedule for part, schedule in generated if part == RANDOM_ROUNDS]
+    generated = (schedule_for(seed, FAULT_KINDS) for seed in range(1, 400))
+    schedules = [schedule for part, schedule in generated if part == RANDOM_FAULTS]
     assert all(detailed_run(program, schedule) for schedule in schedules[:20])
     symptoms = (each.symptom for schedule in schedules for each in violations_in(program.run(schedule)))
     assert Symptom("stall", LIVENESS, SNAPSHOT_LOOP) in symptoms

@@ -49,7 +49,7 @@ from raftproof.narration.records import (
 )
 from raftproof.narration.sentences import add_sentence, message_text
 from raftproof.oracle.actions import GuardViolation, StepViolation
-from raftproof.oracle.sequence import RULE_OF
+from raftproof.oracle.sequence import USUAL_ACTION_OF
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.proof import RAFT
@@ -220,7 +220,7 @@ def deviation_text(violation: StepViolation) -> str:
     """Return a sentence that says how a step differs from the specification."""
     if isinstance(violation, GuardViolation):
         return f"{requirement_text(violation.action, violation.guard)}."
-    if violation.guard in RULE_OF:  # the reason for a wrong value already names the actions
+    if violation.guard in USUAL_ACTION_OF:  # the reason for a wrong value already names the actions
         return sentence(violation.reason)
     return f"The server does not follow {violation.action}: {violation.reason}."
 

@@ -23,7 +23,7 @@ from raftproof.judging.history import UNKNOWN, HistoryJudgement
 from raftproof.judging.history.catalogue import FORMATS, MODELS
 from raftproof.judging.history.formats.folders import find_runs
 from raftproof.judging.history.gaps import DOUBT_NAMES
-from raftproof.judging.history.judge import EXPLANATION_ROUND, MAX_CONFIGURATIONS, judge_history
+from raftproof.judging.history.judge import EXPLANATION_PHASE, MAX_CONFIGURATIONS, judge_history
 from raftproof.judging.history.loading import ValueText
 from raftproof.judging.history.models.transactions import ISOLATION_LEVELS
 from raftproof.judging.judgement import JudgeInterrupt
@@ -153,7 +153,7 @@ def judge_with_progress(file: str, /, may_redraw: bool = True, **options: Any) -
 
 
 def search_progress(now: SearchProgress) -> str:
-    if now.round == EXPLANATION_ROUND:  # the counts belong to one of many trials, not to the history
+    if now.round == EXPLANATION_PHASE:  # the counts belong to one of many trials, not to the history
         return f"found a violation, looking for a short counterexample, {now.seconds:.0f} s"
     return f"{now.states:,} configurations so far, operation {now.depth:,} of {now.frontier:,}, {now.seconds:.0f} s"
 

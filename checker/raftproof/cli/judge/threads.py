@@ -21,7 +21,7 @@ from raftproof.judging.report.course import course_report
 from raftproof.judging.report.narrators.threads import log_lines
 from raftproof.judging.report.threads import threads_report
 from raftproof.judging.threads.api import Builder, Progress, judge_program, replay_program
-from raftproof.judging.threads.generator import INGREDIENTS
+from raftproof.judging.threads.generator import FAULT_KINDS
 from raftproof.judging.threads.lab import build_lab
 from raftproof.judging.threads.lab.api import faults_beyond
 from raftproof.judging.threads.lab.course_tests import run_course_tests
@@ -64,7 +64,7 @@ WithoutOption = Annotated[
     list[str] | None,
     SUITE.option(
         "KIND",
-        f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. The less obvious kinds are "
+        f"Leave out this kind of fault or input (repeatable): {', '.join(FAULT_KINDS)}. The less obvious kinds are "
         "`writes` (client commands), `pauses` (one goroutine stalls), `late-requests` (RPC requests arrive up to 2 s "
         "late), `held-replies` (replies are handled several terms late) and `transfers` (leadership transfers). "
         "You cannot turn off partitions, lost messages, or reply delays of up to 2 s.",

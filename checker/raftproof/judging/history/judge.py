@@ -49,7 +49,7 @@ MAX_CONFIGURATIONS = 2_000_000
 MAX_EXPLANATION_STEPS = 500_000
 """The limit on configurations and operations for finding the first impossible event. Shrinking has the same limit."""
 
-EXPLANATION_ROUND = 2
+EXPLANATION_PHASE = 2
 """The `round` of the progress reports after the search has found a violation."""
 
 STEPS_PER_CHECK = 1024
@@ -332,13 +332,13 @@ class HistoryJudge:
         judged = tuple(map(PartVerdict, parts, results))
         decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
         count = judgement.history.count
-        rejected = [each for each in judged if each.found.linearizable is False]
+        rejected = [verdict for verdict in judged if verdict.found.linearizable is False]
         if not rejected:
             return replace(
                 judgement, parts=judged, checked=count(decided), open_conditions=reached_limits(judged, model)
             )
 
-        self.budget.round = EXPLANATION_ROUND
+        self.budget.round = EXPLANATION_PHASE
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
         first = min(impossible, key=lambda explanation: explanation.position)

@@ -266,7 +266,7 @@ class LinearizationSearch:
 
         # For each (position, pending, state), the values of `used` with which the search has reached it.
         self._seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
-        self._rounds: list[Candidates] = []
+        self._fewest_first: list[Candidates] = []
         self._greedy: list[Candidates] = []
         self._serials = count(0, -1)
         self._reachable = self._explore_forced() if self._hints and self._hints.are_forced else self._explore()
@@ -339,7 +339,11 @@ class LinearizationSearch:
                 yield found
                 self._push(self._known_steps(found, self._push_unknown_steps), found.position, found.used.bit_count())
             stuck = self.configurations - self._progress_at
-            heap = self._greedy if self._unknown_writes and (stuck < GREEDY_STEPS or stuck % 4 == 0) else self._rounds
+            heap = (
+                self._greedy
+                if self._unknown_writes and (stuck < GREEDY_STEPS or stuck % 4 == 0)
+                else self._fewest_first
+            )
             if not heap:
                 return
             found = next(heap[0][-1], None)  # anything this iterator pushes costs more, so the iterator stays on top
@@ -368,7 +372,7 @@ class LinearizationSearch:
 
     def _push(self, steps: Iterator[SearchConfiguration], position: int, unknown: int, delay: int = 0) -> None:
         serial = next(self._serials)
-        heappush(self._rounds, (unknown, serial, steps))
+        heappush(self._fewest_first, (unknown, serial, steps))
         if self._unknown_writes:
             heappush(self._greedy, (PRICE * unknown + delay - position, serial, steps))
 
@@ -405,7 +409,7 @@ class LinearizationSearch:
             if not effect.is_read:
                 choices.setdefault(effect.number, bit)
             elif effect[state] == state:
-                choices = {effect.number: bit}  # a possible read is the only choice, even in later rounds
+                choices = {effect.number: bit}  # a possible read is the only choice, so no unknown operation is tried
                 break
         else:
             postpone_unknown(before)
@@ -448,7 +452,9 @@ class LinearizationSearch:
             if not free:
                 continue
             after = writes.effect[before.state]
-            if after in (before.state, IMPOSSIBLE) or (blocked and all(each[after] == IMPOSSIBLE for each in blocked)):
+            if after in (before.state, IMPOSSIBLE) or (
+                blocked and all(effect[after] == IMPOSSIBLE for effect in blocked)
+            ):
                 continue
             # These equal writes have all been invoked, so any of them will do. With hints, take the latest write,
             # because the hints prefer recent writes and must see that the write they chose has been used.

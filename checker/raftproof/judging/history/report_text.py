@@ -83,7 +83,7 @@ def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
 
 def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ...]:
     """Return the open condition of a search that has stopped at a limit, or nothing if all parts are decided."""
-    inconclusive = [each for each in judged if each.found.linearizable is None]
+    inconclusive = [verdict for verdict in judged if verdict.found.linearizable is None]
     if not inconclusive:
         return ()
     first = inconclusive[0]

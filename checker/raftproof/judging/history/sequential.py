@@ -20,37 +20,37 @@ PROCESSES_PER_STEP = 16
 
 
 class SequentialConfiguration(NamedTuple):
-    """A configuration: the operations that have taken effect, with a result and in each lane; each part's state."""
+    """A configuration: the operations that have taken effect, with a result and in each queue; each part's state."""
 
     known: int
     done: tuple[int, ...]
     states: tuple[int, ...]
 
 
-class Lane(NamedTuple):
+class CallQueue(NamedTuple):
     """The operations with a result of one process; or one of unknown outcome, which may follow `after`.
 
-    `after` is a lane, and the number of its operations that come first.
+    `after` is a queue, and the number of its operations that come first.
     """
 
     calls: list[ClientCall]
     after: tuple[int, int] | None = None
 
 
-def lanes_of(calls: Sequence[ClientCall], steps: ModelSteps) -> list[Lane]:
-    lanes: list[Lane] = []
+def queues_of(calls: Sequence[ClientCall], steps: ModelSteps) -> list[CallQueue]:
+    queues: list[CallQueue] = []
     by_process: dict[Hashable, int] = {}
     for call in calls:
         process = call if call.is_stale else call.process  # a stale read keeps no order
         if process not in by_process:
-            by_process[process] = len(lanes)
-            lanes.append(Lane([]))
+            by_process[process] = len(queues)
+            queues.append(CallQueue([]))
         own = by_process[process]
         if call.completed is not None:
-            lanes[own].calls.append(call)
+            queues[own].calls.append(call)
         elif not steps.effect(call).is_read:
-            lanes.append(Lane([call], (own, len(lanes[own].calls))))
-    return lanes
+            queues.append(CallQueue([call], (own, len(queues[own].calls))))
+    return queues
 
 
 class SequentialSearch:
@@ -60,9 +60,9 @@ class SequentialSearch:
         self._part_of = {call.number: number for number, part in enumerate(parts) for call in part.calls}
         calls = sorted((call for part in parts for call in part.calls), key=lambda call: call.number)
         self._effects = {call.number: steps.effect(call) for call in calls}
-        self._lanes = lanes_of(calls, steps)
+        self._queues = queues_of(calls, steps)
         self._known = sum(call.completed is not None for call in calls)
-        self._start = SequentialConfiguration(0, (0,) * len(self._lanes), (INITIAL_STATE,) * len(parts))
+        self._start = SequentialConfiguration(0, (0,) * len(self._queues), (INITIAL_STATE,) * len(parts))
 
     def anomaly(self, count: StepCounter) -> Anomaly | None:
         """Return None if there is an order. Otherwise, return the operations at which a longest order ends."""
@@ -87,27 +87,27 @@ class SequentialSearch:
         return Anomaly("no-sequential-order", reason, blocked)
 
     def _waiting(self, now: SequentialConfiguration) -> list[tuple[ClientCall, int]]:
-        """Return the next operation of each lane, with the lane's number."""
+        """Return the next operation of each queue, with the queue's number."""
         return [
-            (lane.calls[done], number)
-            for number, (lane, done) in enumerate(zip(self._lanes, now.done, strict=True))
-            if done < len(lane.calls) and (lane.after is None or now.done[lane.after[0]] >= lane.after[1])
+            (queue.calls[done], number)
+            for number, (queue, done) in enumerate(zip(self._queues, now.done, strict=True))
+            if done < len(queue.calls) and (queue.after is None or now.done[queue.after[0]] >= queue.after[1])
         ]
 
     def _successors(self, now: SequentialConfiguration) -> Iterator[SequentialConfiguration]:
         choices = []
-        for call, lane in sorted(self._waiting(now), key=lambda each: (each[0].completed is None, each[0].invoked)):
+        for call, queue in sorted(self._waiting(now), key=lambda pair: (pair[0].completed is None, pair[0].invoked)):
             part = self._part_of[call.number]
             effect = self._effects[call.number]
             after = effect[now.states[part]]
             is_known = call.completed is not None
             if after != IMPOSSIBLE and effect.is_read:
-                choices = [(lane, part, after, is_known)]  # as for linearizability, a possible read need not wait
+                choices = [(queue, part, after, is_known)]  # as for linearizability, a possible read need not wait
                 break
             if after != IMPOSSIBLE and (is_known or after != now.states[part]):
-                choices.append((lane, part, after, is_known))
-        for lane, part, after, is_known in choices:
-            done = with_item(now.done, lane, now.done[lane] + 1)
+                choices.append((queue, part, after, is_known))
+        for queue, part, after, is_known in choices:
+            done = with_item(now.done, queue, now.done[queue] + 1)
             yield SequentialConfiguration(now.known + is_known, done, with_item(now.states, part, after))
 
 

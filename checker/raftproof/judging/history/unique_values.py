@@ -1,7 +1,7 @@
 """Decide linearizability without a search, for a register to which no value is written twice.
 
-A write and the reads of its value are a *cluster*; a linearization keeps them together. One cluster must precede
-another if its first completion is before the other's last invocation. If no two clusters must precede each other, the
+A write and the reads of its value are a *group*; a linearization keeps them together. One group must precede
+another if its first completion is before the other's last invocation. If no two groups must precede each other, the
 sum of these two positions sorts them (Gibbons and Korach, "Testing Shared Memories", 1997). Checking a history
 therefore takes n log n steps.
 """
@@ -19,7 +19,7 @@ BEFORE_ALL = -(2**62)
 
 
 @dataclass(slots=True)
-class ValueCluster:
+class ValueGroup:
     """A write, if it is not the initial value's, and its reads in the order of their invocations."""
 
     first_completion: float
@@ -38,29 +38,29 @@ class UniqueValues:
 
     def linearization(self, until: float = math.inf) -> list[ClientCall] | None:
         """Return an order for the history up to a position; None if there is none."""
-        clusters = {self._first: ValueCluster(BEFORE_ALL, BEFORE_ALL)}
+        groups = {self._first: ValueGroup(BEFORE_ALL, BEFORE_ALL)}
         for value, write in self._writes.items():
             is_known = write.completed is not None and write.completed <= until
-            clusters[value] = ValueCluster(write.end if is_known else math.inf, write.invoked, [write])
+            groups[value] = ValueGroup(write.end if is_known else math.inf, write.invoked, [write])
         for value, read in self._reads:
             end = read.end
             if end > until:
                 continue
-            cluster = clusters.get(value)
-            if cluster is None or (value != self._first and end < cluster.calls[0].invoked):
+            group = groups.get(value)
+            if group is None or (value != self._first and end < group.calls[0].invoked):
                 return None
-            cluster.first_completion = min(cluster.first_completion, end)
-            cluster.last_invocation = max(cluster.last_invocation, read.invoked)
-            cluster.calls.append(read)
+            group.first_completion = min(group.first_completion, end)
+            group.last_invocation = max(group.last_invocation, read.invoked)
+            group.calls.append(read)
         # An unread write of unknown outcome need not take effect.
-        needed = [cluster for cluster in clusters.values() if cluster.first_completion < math.inf]
+        needed = [group for group in groups.values() if group.first_completion < math.inf]
         order: list[ClientCall] = []
         last_invocation = BEFORE_ALL
-        for cluster in sorted(needed, key=lambda each: each.first_completion + each.last_invocation):
-            if cluster.first_completion < last_invocation:
+        for group in sorted(needed, key=lambda group: group.first_completion + group.last_invocation):
+            if group.first_completion < last_invocation:
                 return None
-            last_invocation = max(last_invocation, cluster.last_invocation)
-            order += cluster.calls
+            last_invocation = max(last_invocation, group.last_invocation)
+            order += group.calls
         return order
 
     def first_impossible(self) -> ClientCall:

@@ -18,7 +18,7 @@ from raftproof.judging.report.content import (
     shown_findings,
     statistics_remark,
 )
-from raftproof.judging.report.narrators.threads import TimelineNarrator
+from raftproof.judging.report.narrators.threads import ThreadsNarrator
 from raftproof.judging.threads.reproductions import FEATURES, RunReproduction
 from raftproof.judging.threads.verdict import ThreadsJudgement
 from raftspec.properties import CATALOGUE
@@ -50,7 +50,7 @@ def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: 
 
 
 def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_lab: bool) -> ShownReproduction:
-    narrator = TimelineNarrator(found)
+    narrator = ThreadsNarrator(found)
     narration = narrator.narration
     guards = [{"guard": each.guard, "step": narrator.numbers[number]} for number, each in found.causes]
     title = title_of(found)
@@ -86,14 +86,14 @@ def title_of(found: RunReproduction) -> str:
     )
 
 
-def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[ReportRow]:
+def cause_rows(found: RunReproduction, narrator: ThreadsNarrator) -> Iterator[ReportRow]:
     is_safety = found.symptom.kind == "safety"
     if is_safety:
         yield ReportRow("rule", CATALOGUE[found.symptom.rule].description)
     for number, deviation in found.causes:
-        moment = found.timeline[number - 1]
+        step = found.shown_steps[number - 1]
         # A change of the state is seen only at the end of its critical section.
-        place = moment.place and f", {'in the code leading up to' if moment.input else 'at'} {moment.place}"
+        place = step.place and f", {'in the code leading up to' if step.input else 'at'} {step.place}"
         where = f"in step {narrator.numbers[number]}{place}"
         reason = name_the_server(deviation.first.reason)
         yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}: {reason}. This happens {where}.")

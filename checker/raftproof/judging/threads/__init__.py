@@ -6,7 +6,7 @@ The Go code in go/simulation only executes and records a run. These modules do e
 - `program`, `events`: execute a run, and read its event log.
 - `monitor`: the properties. They use only the library's interface, so guessing its fields wrongly cannot cause a
   rejection.
-- `moments`, `timeline`: convert the event log into specification steps, and select the steps to report.
+- `steps`, `shown_steps`: convert the event log into specification steps, and select the steps to report.
 - `shrinking`, `reproductions`: turn a violation into a finding.
 - `suite`, `verdict`, `api`: run many seeds, and produce the verdict.
 - `goruntime`: the deterministic Go runtime, which knows nothing of Raft.

@@ -15,7 +15,7 @@ from raftproof.judging.findings.budget import SuiteProgress, require_valid_budge
 from raftproof.judging.findings.merging import merge_findings
 from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.findings.symptoms import REPLAY
-from raftproof.judging.threads.generator import INGREDIENTS, Ingredient
+from raftproof.judging.threads.generator import FAULT_KINDS, FaultKind
 from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.program import Program, build_simulation
 from raftproof.judging.threads.reproductions import detailed_run, read_saved_run, reproduction_of
@@ -25,7 +25,7 @@ from raftproof.judging.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudge
 
 MAX_RUNS = 10_000_000
 
-OPTIONAL: tuple[Ingredient, ...] = ("snapshots", "transfers")
+OPTIONAL: tuple[FaultKind, ...] = ("snapshots", "transfers")
 """Not every library has them."""
 
 Progress = Callable[[SuiteProgress], None]
@@ -112,14 +112,14 @@ def judge_program(
     require_valid_suite(effort, runs, seed, max_seconds, workers)
     if servers is not None and not 2 <= servers <= MAX_SERVERS:
         raise UsageError(f"invalid servers {servers}: expected 2 to {MAX_SERVERS}")
-    without = [known_name("kind of fault", name, INGREDIENTS) for name in without]
+    without = [known_name("kind of fault", name, FAULT_KINDS) for name in without]
     with built(Path(folder), build, progress) as program, tasks_on(workers) as tasks:
         started = time.monotonic()
         library = program.run(FaultSchedule(servers=1, seed=0, steps=())).events[0]
-        lacking = [each for each in OPTIONAL if each not in library.features]
-        ingredients = frozenset(each for each in INGREDIENTS if each not in (*without, *lacking))
+        lacking = [kind for kind in OPTIONAL if kind not in library.features]
+        fault_kinds = frozenset(kind for kind in FAULT_KINDS if kind not in (*without, *lacking))
         deadline = None if max_seconds is None else time.time() + max_seconds
-        plan = ThreadsPlan(ingredients, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
+        plan = ThreadsPlan(fault_kinds, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
         suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
     left_out = list(program.left_out)
@@ -188,7 +188,7 @@ def replay_program(build: Builder, folder: str | Path, schedule: str | Path, pro
     judgement = ThreadsJudgement(f"{folder} (replay)", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:
         return replace(judgement, open_conditions=(NOT_REPEATED,))
-    findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
+    findings = tuple(merge_findings(reproduction_of(run, violation, REPLAY) for violation in violations_in(run)))
     reason = f"this run does not violate {saved.rule}; either the bug is fixed, or the changed code ran differently"
     return replace(
         judgement,

@@ -54,8 +54,8 @@ class RunEvent(Struct, frozen=True, gc=False):
     | step | the step with the id `index` begins |
     | start, crash, failure | `failure`: a panic or an exit is next |
     | partition, elect, transfer, watch | the steps of these names |
-    | recover, recovery_ends | `servers` are down. If `ok`, the others must apply `command` or a later one |
-    | waiter | after a failed recovery, a goroutine waits at `place` for `text`; `ok`: it holds a lock |
+    | recover, liveness_test_ends | `servers` are down. If `ok`, the others must apply `command` or a later one |
+    | waiter | in a stall, a goroutine waits at `place` for `text`; `ok`: it holds a lock |
     | fault, resume | a fault, of the message of `call` or at `place`; `ok`: under a lock. A pause ends |
     | leadership | the server says that it is in `term`; `ok`: it leads. It was asked `age` microseconds earlier |
     | propose, promise | it gets `command`; it says that this will be at `index` in `term` |
@@ -74,7 +74,7 @@ class RunEvent(Struct, frozen=True, gc=False):
 
     kind: Literal[
         "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "watch", "recover",
-        "recovery_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply", "snapshot",
+        "liveness_test_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply", "snapshot",
         "restore", "call", "deliver", "reply", "return", "saved", "state", "unreadable",
     ]  # fmt: skip
     time: int = 0

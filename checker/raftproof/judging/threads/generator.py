@@ -1,4 +1,4 @@
-"""Generates a schedule from each seed: mostly random rounds, and sometimes a classic schedule with random details.
+"""Generates a schedule from each seed: mostly random faults, and sometimes a classic schedule with random details.
 
 Faults are targeted. A round cuts off or crashes a leader just after its election or a commit, and holds messages back
 until after later elections. Each run enables only some kinds of faults (swarm testing; Groce et al., 2012).
@@ -11,9 +11,9 @@ from typing import Literal, NamedTuple, get_args
 from msgspec.structs import replace
 
 from raftproof.judging.threads.schedules import (
+    LIVENESS_TEST_TIME,
     MILLISECOND,
     NO_RATES,
-    RECOVERY_TIME,
     SECOND,
     THE_LEADER,
     FaultSchedule,
@@ -22,17 +22,17 @@ from raftproof.judging.threads.schedules import (
     Verb,
 )
 
-Ingredient = Literal["writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers"]
-INGREDIENTS: tuple[Ingredient, ...] = get_args(Ingredient)
+FaultKind = Literal["writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers"]
+FAULT_KINDS: tuple[FaultKind, ...] = get_args(FaultKind)
 """The parts of schedules that can be left out. Partitions, lost messages and replies up to 2 s late cannot."""
 
-HARSH: frozenset[Ingredient] = frozenset(["pauses", "late-requests", "held-replies"])
+HARSH: frozenset[FaultKind] = frozenset(["pauses", "late-requests", "held-replies"])
 """Raft must survive these, but usual tests do not inject them. Some runs go without, to find a milder schedule."""
 
 USUAL_TIMEOUT = 100 * MILLISECOND
 LONG_TIMEOUT = 7 * SECOND
 
-RANDOM_ROUNDS = "random rounds"
+RANDOM_FAULTS = "random faults"
 
 
 class GeneratedSchedule(NamedTuple):
@@ -42,10 +42,10 @@ class GeneratedSchedule(NamedTuple):
     schedule: FaultSchedule
 
 
-def schedule_for(seed: int, ingredients: Collection[Ingredient], servers: int | None = None) -> GeneratedSchedule:
+def schedule_for(seed: int, fault_kinds: Collection[FaultKind], servers: int | None = None) -> GeneratedSchedule:
     random = Random(seed)
-    allowed = set(ingredients) - (HARSH if random.random() < 0.3 else set())
-    scripts = [each for each in SCRIPTS if each.needs <= allowed and servers in (None, each.servers)]
+    allowed = set(fault_kinds) - (HARSH if random.random() < 0.3 else set())
+    scripts = [script for script in SCRIPTS if script.needs <= allowed and servers in (None, script.servers)]
     if scripts and random.random() < 0.05 * len(scripts):
         script = random.choice(scripts)
         writer = ScheduleWriter(random, script.servers, allowed)
@@ -54,17 +54,17 @@ def schedule_for(seed: int, ingredients: Collection[Ingredient], servers: int | 
         return GeneratedSchedule(script.name, writer.finished(seed))
     writer = ScheduleWriter(random, servers or random.choice([3, 3, 3, 3, 3, 5, 5, 5, 4]), allowed)
     for _ in range(random.choice([2, 3, 5, 8, 12])):
-        writer.add_round()
-    return GeneratedSchedule(RANDOM_ROUNDS, writer.finished(seed))
+        writer.add_phase()
+    return GeneratedSchedule(RANDOM_FAULTS, writer.finished(seed))
 
 
-def recovery(id: int, needs_commit: bool) -> ScheduleStep:
-    return ScheduleStep(id, "recover", USUAL_TIMEOUT, count=int(needs_commit), duration=RECOVERY_TIME)
+def liveness_test(id: int, needs_commit: bool) -> ScheduleStep:
+    return ScheduleStep(id, "recover", USUAL_TIMEOUT, count=int(needs_commit), duration=LIVENESS_TEST_TIME)
 
 
-def random_rates(random: Random, allowed: Collection[Ingredient]) -> Rates:
-    def rate(ingredient: Ingredient, *choices: float) -> float:
-        return random.choice(choices) if ingredient in allowed else 0
+def random_rates(random: Random, allowed: Collection[FaultKind]) -> Rates:
+    def rate(fault_kind: FaultKind, *choices: float) -> float:
+        return random.choice(choices) if fault_kind in allowed else 0
 
     return Rates(
         lose=random.choice([0, 0, 0, 0.05, 0.2]),
@@ -81,7 +81,7 @@ def random_rates(random: Random, allowed: Collection[Ingredient]) -> Rates:
 class ScheduleWriter:
     """Collects the steps of one schedule."""
 
-    def __init__(self, random: Random, servers: int, allowed: Collection[Ingredient]) -> None:
+    def __init__(self, random: Random, servers: int, allowed: Collection[FaultKind]) -> None:
         self.random = random
         self.servers = servers
         self.rates = random_rates(random, allowed)
@@ -103,7 +103,7 @@ class ScheduleWriter:
     def some_servers(self, count: int) -> list[int]:
         return self.random.sample(range(self.servers), count)
 
-    def add_round(self) -> None:
+    def add_phase(self) -> None:
         """Change the leader, let it write to some servers, and end at a moment at which the next change hurts."""
         random = self.random
         self._change_leader()
@@ -145,15 +145,15 @@ class ScheduleWriter:
         """End with recoveries: perhaps without a minority, with all servers, and perhaps after a crash of all."""
         minority = (self.servers - 1) // 2
         if minority and self.random.random() < 0.3:
-            self._recover(*self.some_servers(minority))
-        self._recover()
+            self._add_liveness_test(*self.some_servers(minority))
+        self._add_liveness_test()
         if self._crash_rate and self.random.random() < 0.5:
             self.add("crash", *range(self.servers), duration=MILLISECOND, rates=NO_RATES)
-            self._recover()
+            self._add_liveness_test()
         return FaultSchedule(self.servers, seed, tuple(self._steps), ignores_disks="crashes" not in self._allowed)
 
-    def _recover(self, *down: int) -> None:
-        step = recovery(len(self._steps) + 1, "writes" in self._allowed)
+    def _add_liveness_test(self, *down: int) -> None:
+        step = liveness_test(len(self._steps) + 1, "writes" in self._allowed)
         self._steps.append(replace(step, servers=down, timeout=self._timeout))
 
 
@@ -204,7 +204,7 @@ def follower_behind_a_snapshot(writer: ScheduleWriter) -> None:
     writer.add("sleep", duration=400 * MILLISECOND, rates=replace(writer.rates, snapshot=random.choice([0.4, 1])))
     writer.add("partition")
     writer.add("write", count=random.choice([0, 4, 12]), duration=writer.duration(MILLISECOND, 50 * MILLISECOND))
-    writer.add_round()
+    writer.add_phase()
 
 
 def quiet_network(writer: ScheduleWriter) -> None:
@@ -219,7 +219,7 @@ class ClassicSchedule(NamedTuple):
     name: str
     write: Callable[[ScheduleWriter], None]
     servers: int
-    needs: set[Ingredient]
+    needs: set[FaultKind]
 
 
 SCRIPTS = (

@@ -30,11 +30,11 @@ MAX_QUIET_ELECTIONS = 2
 
 
 class RunViolation(NamedTuple):
-    """A violated property. `witnesses` has the positions of the events that show it; the last one completes it."""
+    """A violated property. `positions` has the positions of the events that show it; the last one completes it."""
 
     symptom: Symptom
     reason: str
-    witnesses: tuple[int, ...]
+    positions: tuple[int, ...]
     servers: tuple[int, ...] = ()
     """For a stall: the servers that do not recover."""
     unmet_goal: str = ""
@@ -44,7 +44,7 @@ class RunViolation(NamedTuple):
 
     @property
     def position(self) -> int:
-        return self.witnesses[-1]
+        return self.positions[-1]
 
     @property
     def is_ignorable(self) -> bool:
@@ -74,8 +74,8 @@ def violations_in(run: SimulatedRun) -> list[RunViolation]:
     return list(found.values())
 
 
-def unsafe(violated: RaftProperty, reason: str, *witnesses: int, detail: str = "") -> RunViolation:
-    return RunViolation(Symptom("safety", violated.name, detail), reason, witnesses)
+def unsafe(violated: RaftProperty, reason: str, *positions: int, detail: str = "") -> RunViolation:
+    return RunViolation(Symptom("safety", violated.name, detail), reason, positions)
 
 
 class RunMonitor:
@@ -92,7 +92,7 @@ class RunMonitor:
         self._promises: dict[tuple[int, int], int] = {}  # by index and term
         self._promise_of: dict[int, int] = {}  # by command
         self._applies: dict[int, int] = {}  # by index
-        self._recovery = 0
+        self._liveness_test_start = 0
         self._watched: list[int] | None = None  # the elections since a watch has begun
 
     def violations(self) -> Iterator[RunViolation]:
@@ -106,8 +106,8 @@ class RunMonitor:
             "vote": self._check_vote,
             "apply": self._check_apply,
             "restore": self._check_restore,
-            "recover": self._begin_recovery,
-            "recovery_ends": self._check_recovery,
+            "recover": self._begin_liveness_test,
+            "liveness_test_ends": self._check_liveness_test,
         }
         for position, event in enumerate(self._events):
             if event.kind in checks:
@@ -245,19 +245,19 @@ class RunMonitor:
 
     # Liveness
 
-    def _begin_recovery(self, position: int, event: RunEvent) -> None:
-        self._recovery = position
+    def _begin_liveness_test(self, position: int, event: RunEvent) -> None:
+        self._liveness_test_start = position
 
-    def _check_recovery(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
-        recovery = self._events[self._recovery]
-        live = [server for server in range(self._size) if server not in recovery.servers]
-        behind = [server for server in live if self._servers[server].last_command < recovery.command]
+    def _check_liveness_test(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
+        start = self._events[self._liveness_test_start]
+        live = [server for server in range(self._size) if server not in start.servers]
+        behind = [server for server in live if self._servers[server].last_command < start.command]
         has_leader = any(self._servers[server].leads for server in live)
-        if not behind or (has_leader and not recovery.ok):
+        if not behind or (has_leader and not start.ok):
             return
-        during = self._events[self._recovery : position]
-        locked = sorted({each.server for each in during if each.kind == "waiter" and "Lock" in each.text} & set(live))
-        was_led = any(each.kind == "propose" and each.server in live for each in during)
+        during = self._events[self._liveness_test_start : position]
+        locked = sorted({seen.server for seen in during if seen.kind == "waiter" and "Lock" in seen.text} & set(live))
+        was_led = any(seen.kind == "propose" and seen.server in live for seen in during)
         names = listed(list(map(server_name, locked or behind)))
         if locked:
             goal, text = DEADLOCK, f"goroutines of {names} wait forever for a mutex"
@@ -267,9 +267,11 @@ class RunMonitor:
             goal, text = NO_COMMIT, "no new command is applied"
         else:
             goal, text = NO_LEADER, "no leader is elected"
-        if not locked and sum(each.kind == "restore" for each in during) > MAX_RESTORES:
+        if not locked and sum(seen.kind == "restore" for seen in during) > MAX_RESTORES:
             goal = SNAPSHOT_LOOP
-        violated = properties.AVAILABILITY if recovery.servers and goal != DEADLOCK else properties.LIVENESS
-        reason = f"{text} in {(event.time - recovery.time) // SECOND} s without faults"
+        violated = properties.AVAILABILITY if start.servers and goal != DEADLOCK else properties.LIVENESS
+        reason = f"{text} in {(event.time - start.time) // SECOND} s without faults"
         symptom = Symptom("stall", violated.name, goal)
-        yield RunViolation(symptom, reason, (self._recovery, position), tuple(locked or behind), unmet_goal=text)
+        yield RunViolation(
+            symptom, reason, (self._liveness_test_start, position), tuple(locked or behind), unmet_goal=text
+        )

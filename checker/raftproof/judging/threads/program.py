@@ -52,7 +52,7 @@ class SimulatedRun(NamedTuple):
 
     def repeats(self, other: "SimulatedRun") -> bool:
         """Return whether two runs have the same events. One of them may be detailed."""
-        own, others = ([each for each in run.events if each.kind not in DETAILS] for run in (self, other))
+        own, others = ([event for event in run.events if event.kind not in DETAILS] for run in (self, other))
         return own == others
 
 
@@ -126,7 +126,7 @@ def require_folder(folder: Path) -> Path:
 
 
 def folders_in(folder: Path) -> tuple[str, ...]:
-    return tuple(sorted(each.name for each in folder.glob("[!.]*") if each.is_dir())[:MAX_FOLDERS])
+    return tuple(sorted(path.name for path in folder.glob("[!.]*") if path.is_dir())[:MAX_FOLDERS])
 
 
 def build_simulation(folder: Path, directory: Path) -> Program:

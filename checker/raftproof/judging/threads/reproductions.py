@@ -1,4 +1,4 @@
-"""Turns a violation into a reproduction: a short, replayed schedule with its timeline and its cause."""
+"""Turns a violation into a reproduction: a short, replayed schedule with its shown_steps and its cause."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -18,10 +18,10 @@ from raftproof.judging.threads.diagnosis.evidence import RunEvidence
 from raftproof.judging.threads.events import RunEvent
 from raftproof.judging.threads.monitor import RunViolation, violations_in
 from raftproof.judging.threads.program import Program, SimulatedRun
-from raftproof.judging.threads.schedules import MILLISECOND, RECOVERY_TIME, FaultSchedule
-from raftproof.judging.threads.server_steps import MomentBuilder, ObservedState, ServerMoment
+from raftproof.judging.threads.schedules import LIVENESS_TEST_TIME, MILLISECOND, FaultSchedule
+from raftproof.judging.threads.server_steps import ObservedState, ServerStep, ServerStepBuilder
 from raftproof.judging.threads.shrinking import FaultShrinker
-from raftproof.judging.threads.step_selection import OF_THE_NETWORK, shown_moments
+from raftproof.judging.threads.step_selection import OF_THE_NETWORK, select_steps
 
 FORMAT = FileKind.THREADS_SCHEDULE.format
 
@@ -38,8 +38,8 @@ HARSH_NEEDS = (PAUSE, LATE_REQUEST, VERY_LATE_REPLY, EVEN_CLUSTER)
 FEATURES = {"crash": "a restart", "snapshot": "a snapshot", "transfer": "a transfer"}
 """By the kind of event. Runs with the same symptom, but without a feature that one of them needs, show another bug."""
 
-SEEDS_FOR_A_SHORT_TIMELINE = 30
-MAX_TIMELINES = 6
+SEEDS_FOR_A_SHORT_NARRATION = 30
+MAX_NARRATIONS = 6
 
 
 class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -61,7 +61,7 @@ def read_saved_run(path: Path) -> SavedRun:
             )
         if step.do in ("elect", "transfer") and len(step.servers) != 1:
             raise FormatError(str(path), 0, f"step {step.id} is {step.do!r}: expected one server")
-        is_fair = step.duration >= RECOVERY_TIME and 2 * len(step.servers) < saved.schedule.servers
+        is_fair = step.duration >= LIVENESS_TEST_TIME and 2 * len(step.servers) < saved.schedule.servers
         if step.do == "recover" and not is_fair:
             raise FormatError(str(path), 0, f"step {step.id} is 'recover': expected a live majority, and at least 30 s")
     return saved
@@ -72,10 +72,10 @@ class RunReproduction:
     """A schedule that shows a violation each time it runs.
 
     Attributes:
-        causes: The step to which the violation was traced, if any, with its number in `timeline`.
+        causes: The step to which the violation was traced, if any, with its number in `shown_steps`.
         needs: The unusual circumstances of the schedule, such as "a restart".
         events: All events up to the violation.
-        timeline: The moments that a reader needs.
+        shown_steps: The steps that a reader needs.
         end: The state of each server after them.
         is_readable: Whether the servers' states could be read. If not, fewer causes can be named.
         found_by: The part of the suite, and the seed.
@@ -87,7 +87,7 @@ class RunReproduction:
     causes: tuple[DeviatingStep, ...]
     needs: tuple[str, ...]
     events: Sequence[RunEvent]
-    timeline: Sequence[ServerMoment]
+    shown_steps: Sequence[ServerStep]
     end: Sequence[ObservedState]
     is_readable: bool
     found_by: str
@@ -103,7 +103,7 @@ class RunReproduction:
     @property
     def violation(self) -> Violation:
         return Violation(
-            f"step {sum(each.event.kind not in OF_THE_NETWORK for each in self.timeline)}",
+            f"step {sum(step.event.kind not in OF_THE_NETWORK for step in self.shown_steps)}",
             self.found_by,
             self.symptom.rule,
             self.found.reason,
@@ -119,7 +119,7 @@ class RunReproduction:
 
     @property
     def length(self) -> int:
-        return len(self.timeline)
+        return len(self.shown_steps)
 
     @property
     def features(self) -> frozenset[str]:
@@ -127,7 +127,7 @@ class RunReproduction:
 
     @property
     def harsh_needs(self) -> list[str]:
-        return [each for each in self.needs if each in HARSH_NEEDS]
+        return [need for need in self.needs if need in HARSH_NEEDS]
 
     @property
     def saved(self) -> SavedRun:
@@ -143,14 +143,14 @@ def detailed_run(program: Program, schedule: FaultSchedule) -> SimulatedRun | No
 def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -> RunReproduction:
     """Explain a violation in a detailed run."""
     events = run.events[: violation.position + 1]
-    built = MomentBuilder(events, run.schedule.servers)
-    cause = find_cause(RunEvidence(violation, run.events, built.moments, run.schedule.servers, built.is_readable))
-    timeline = shown_moments(built.moments, violation, [cause.moment] if cause else [], built.is_readable)
-    causes = (DeviatingStep(timeline.index(cause.moment) + 1, cause.deviation),) if cause else ()
+    built = ServerStepBuilder(events, run.schedule.servers)
+    cause = find_cause(RunEvidence(violation, run.events, built.steps, run.schedule.servers, built.is_readable))
+    shown_steps = select_steps(built.steps, violation, [cause.step] if cause else [], built.is_readable)
+    causes = (DeviatingStep(shown_steps.index(cause.step) + 1, cause.deviation),) if cause else ()
     needs = {*circumstances_in(events), *([EVEN_CLUSTER] if run.schedule.servers % 2 == 0 else [])}
     schedule = msgspec.structs.replace(run.schedule, is_detailed=False)
     return RunReproduction(
-        violation, schedule, causes, tuple(sorted(needs)), events, timeline, built.views, built.is_readable, found_by
+        violation, schedule, causes, tuple(sorted(needs)), events, shown_steps, built.views, built.is_readable, found_by
     )
 
 
@@ -182,21 +182,23 @@ class Candidate(NamedTuple):
 def repeated(program: Program, schedule: FaultSchedule, candidate: Candidate) -> RunReproduction | None:
     """Return the reproduction in a schedule; None if two runs of it differ, or do not show the symptom."""
     run = detailed_run(program, schedule)
-    violation = next((each for each in violations_in(run) if each.symptom == candidate.symptom), None) if run else None
+    violation = (
+        next((found for found in violations_in(run) if found.symptom == candidate.symptom), None) if run else None
+    )
     return reproduction_of(run, violation, candidate.found_by) if run and violation else None
 
 
 def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -> RunReproduction | None:
-    """Return the reproduction with the mildest faults and the shortest timeline; None if none repeats."""
+    """Return the reproduction with the mildest faults and the shortest shown_steps; None if none repeats."""
     shrinker = FaultShrinker(program, candidate.schedule, candidate.symptom, max_work)
     shrinker.shrink()
-    # The smallest may be a recovery that is only slow. Then go back, in ever larger steps.
+    # The smallest may be a liveness test that is only slow. Then go back, in ever larger steps.
     smaller = list(shrinker.found)
     earlier = [smaller[-(2**power)] for power in range(len(smaller).bit_length())] + smaller[:1]
-    best = next(filter(None, (repeated(program, each, candidate) for each in earlier)), None)
+    best = next(filter(None, (repeated(program, schedule, candidate) for schedule in earlier)), None)
     if best and best.schedule == smaller[-1]:
-        others = shrinker.with_other_seeds(SEEDS_FOR_A_SHORT_TIMELINE, max_work // 8)
-        count = 1 if candidate.symptom.kind == "stall" else MAX_TIMELINES  # its run is long
-        found = filter(None, (repeated(program, each, candidate) for each in islice(others, count)))
-        best = min([best, *found], key=lambda each: (len(each.harsh_needs), each.length))
+        others = shrinker.with_other_seeds(SEEDS_FOR_A_SHORT_NARRATION, max_work // 8)
+        count = 1 if candidate.symptom.kind == "stall" else MAX_NARRATIONS  # its run is long
+        found = filter(None, (repeated(program, schedule, candidate) for schedule in islice(others, count)))
+        best = min([best, *found], key=lambda reproduction: (len(reproduction.harsh_needs), reproduction.length))
     return best and replace(best, original_size=candidate.schedule.size)

@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 MILLISECOND = 1_000
 SECOND = 1_000_000
 
-RECOVERY_TIME = 30 * SECOND
+LIVENESS_TEST_TIME = 30 * SECOND
 """Three times the limit in the tests of the MIT lab."""
 
 MAX_SERVERS = 9

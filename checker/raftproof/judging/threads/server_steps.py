@@ -46,7 +46,7 @@ class ObservedState(NamedTuple):
 
 
 @dataclass(eq=False)
-class ServerMoment:
+class ServerStep:
     """Something that one server does or suffers.
 
     Attributes:
@@ -56,7 +56,7 @@ class ServerMoment:
         sent_at: The position of the event that has sent `message`.
         place: The line before which the state has changed.
         is_guessed: Whether it may have had another input. Then a deviation in it says nothing.
-        count: The number of similar moments for which it stands in a timeline.
+        count: The number of similar steps for which it stands in a shown_steps.
         repeats: Whether it stands for the calls that repeat in a stall.
     """
 
@@ -78,7 +78,7 @@ class ServerMoment:
     def server(self) -> int:
         return self.event.server
 
-    def as_step(self) -> trace.TraceStep:
+    def as_trace_step(self) -> trace.TraceStep:
         after = self.after
         kept = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(self.before.log, after.log, strict=False)))
         change = trace.LogChange(kept, traced(after.log[kept:])) if after.log != self.before.log else None
@@ -154,7 +154,7 @@ class ObservedCall:
     request: trace.Message
     sent_at: int
     receiver_before: ObservedState | None = None
-    handling: ServerMoment | None = None
+    handling: ServerStep | None = None
     reply: trace.Message | None = None
     replied_at: int = 0
 
@@ -175,15 +175,15 @@ def transient_states(events: Sequence[RunEvent]) -> set[int]:
     return transient
 
 
-class MomentBuilder:
-    """Builds the `moments` of a run. If its states cannot be read, they have the term and the applied commands."""
+class ServerStepBuilder:
+    """Builds the `steps` of a run. If its states cannot be read, they have the term and the applied commands."""
 
     def __init__(self, events: Sequence[RunEvent], servers: int) -> None:
         self.is_readable = not any(event.kind == "unreadable" for event in events)
-        self.moments: list[ServerMoment] = []
+        self.steps: list[ServerStep] = []
         self.views = [ObservedState()] * servers
-        self._steps: list[list[ServerMoment]] = [[] for _ in range(servers)]  # those with an input
-        self._starting: dict[int, ServerMoment] = {}
+        self._input_steps: list[list[ServerStep]] = [[] for _ in range(servers)]  # those with an input
+        self._starting: dict[int, ServerStep] = {}
         self._calls: dict[int, ObservedCall] = {}
         self._delivered: list[list[ObservedCall]] = [[] for _ in range(servers)]
         self._committed: tuple[RecordedEntry, ...] = ()
@@ -203,30 +203,30 @@ class MomentBuilder:
 
     def _add(
         self, event: RunEvent, after: ObservedState | None = None, input: trace.StepEvent | None = None
-    ) -> ServerMoment:
+    ) -> ServerStep:
         before = self.views[event.server]
-        moment = ServerMoment(self._position, event, before, after or before, input, place=event.place)
-        self.moments.append(moment)
-        self._set_view(event, moment.after)
+        step = ServerStep(self._position, event, before, after or before, input, place=event.place)
+        self.steps.append(step)
+        self._set_view(event, step.after)
         if input:
-            self._steps[event.server].append(moment)
-        return moment
+            self._input_steps[event.server].append(step)
+        return step
 
     def _set_view(self, event: RunEvent, after: ObservedState) -> None:
         before, self.views[event.server] = self.views[event.server], after
         if (before.term, before.role) != (after.term, after.role):
             self._role_since[event.server] = event.time
 
-    def _extend(self, moment: ServerMoment, event: RunEvent, after: ObservedState) -> None:
-        moment.after = after
+    def _extend(self, step: ServerStep, event: RunEvent, after: ObservedState) -> None:
+        step.after = after
         self._set_view(event, after)
-        moment.position = self._position
-        if event.kind != "call" or not moment.place:  # a call only reveals a change that was made elsewhere
-            moment.place = event.place or moment.place
+        step.position = self._position
+        if event.kind != "call" or not step.place:  # a call only reveals a change that was made elsewhere
+            step.place = event.place or step.place
 
     def _change(self, event: RunEvent, after: ObservedState) -> None:
         """Add a change without an input. Directly after a reply, it is the effect of that reply."""
-        last = self._steps[event.server][-1]
+        last = self._input_steps[event.server][-1]
         is_effect = last.event.kind == "return" and last.event.time + 2 >= event.time and not last.sends
         is_effect &= after.offset == last.after.offset  # the state machine asks for a compaction, not a reply
         if after.role == "leader" != last.after.role:
@@ -309,10 +309,10 @@ class MomentBuilder:
             return next((call for call in fitting if isinstance(call.request, FROM_LEADER)), None)
         return None
 
-    def _handle(self, call: ObservedCall, event: RunEvent, after: ObservedState) -> ServerMoment:
+    def _handle(self, call: ObservedCall, event: RunEvent, after: ObservedState) -> ServerStep:
         if isinstance(call.request, FROM_LEADER) and call.request.term == after.term and after.role == "candidate":
             after = after._replace(role="follower")
-        if call.handling is self._steps[event.server][-1] and call.reply is None:
+        if call.handling is self._input_steps[event.server][-1] and call.reply is None:
             self._extend(call.handling, event, after)
         else:
             is_split = call.handling is not None
@@ -323,7 +323,9 @@ class MomentBuilder:
 
     def _lead(self, event: RunEvent, term: int) -> None:
         view = self.views[event.server]
-        has_led = any(step.after.role == "leader" and step.after.term == term for step in self._steps[event.server])
+        has_led = any(
+            step.after.role == "leader" and step.after.term == term for step in self._input_steps[event.server]
+        )
         if view.term == term and not has_led and (view.role == "candidate" or (event.server, term) in self._led):
             self._change(event, view._replace(role="leader"))
 
@@ -373,7 +375,7 @@ class MomentBuilder:
             self._lead(event, request.term)
         if isinstance(request, (trace.RequestVote, *FROM_LEADER)):
             role = "candidate" if isinstance(request, trace.RequestVote) else "leader"
-            steps = reversed(self._steps[event.server])
+            steps = reversed(self._input_steps[event.server])
             sender = next((step for step in steps if (step.after.term, step.after.role) == (request.term, role)), None)
             (sender or self._add(event, input="other")).sends.append(request)
 
@@ -401,5 +403,5 @@ class MomentBuilder:
 
     def _on_return(self, event: RunEvent) -> None:
         call = self._calls[event.call]
-        moment = self._add(event, input="receive")
-        moment.message, moment.sent_at, moment.call = call.reply, call.replied_at, call.id
+        step = self._add(event, input="receive")
+        step.message, step.sent_at, step.call = call.reply, call.replied_at, call.id

@@ -16,9 +16,9 @@ from raftproof.judging.threads.generator import USUAL_TIMEOUT
 from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.program import Program, SimulatedRun
 from raftproof.judging.threads.schedules import (
+    LIVENESS_TEST_TIME,
     MILLISECOND,
     NO_RATES,
-    RECOVERY_TIME,
     SECOND,
     FaultSchedule,
     ScheduleStep,
@@ -30,7 +30,7 @@ RATES_BY_HARSHNESS = ("pause", "delay_request", "hold", "crash", "delay_reply", 
 OTHER_SEEDS = 4
 """So many are tried for each simpler schedule."""
 
-SHORT_RECOVERY = 9 * SECOND
+SHORT_LIVENESS_TEST = 9 * SECOND
 """A stall is expensive to watch. So attempts give up sooner, and their results must be confirmed."""
 
 
@@ -62,10 +62,10 @@ class FaultShrinker:
     def shrink(self) -> None:
         reserve = self._work_left // 2
         self._work_left -= reserve
-        self._repeat(self._leave_out_kinds, self._leave_out_steps, self._simplify)
+        self._repeat(self._drop_kinds, self._drop_steps, self._simplify)
         self._work_left += reserve
         self._current, self._is_pinned = self.found[-1], True
-        self._repeat(self._leave_out_faults, self._leave_out_steps, self._simplify)
+        self._repeat(self._drop_faults, self._drop_steps, self._simplify)
 
     def with_other_seeds(self, count: int, max_work: int) -> Iterator[FaultSchedule]:
         """Yield the smallest schedule with other seeds that show the symptom. Some have fewer failed elections."""
@@ -86,11 +86,11 @@ class FaultShrinker:
         """Keep a schedule if it shows the symptom."""
         if self._work_left <= 0:
             raise LimitReachedError
-        run = self._program.run(with_recoveries(schedule, SHORT_RECOVERY))
+        run = self._program.run(with_liveness_limit(schedule, SHORT_LIVENESS_TEST))
         self._work_left -= run.work
-        violation = next((each for each in violations_in(run) if each.symptom == self._symptom), None)
+        violation = next((seen for seen in violations_in(run) if seen.symptom == self._symptom), None)
         if violation:
-            found = with_recoveries(pinned(run, violation.position), RECOVERY_TIME)
+            found = with_liveness_limit(pinned(run, violation.position), LIVENESS_TEST_TIME)
             self.found.append(found)
             self._current = found if self._is_pinned else replace(schedule, steps=schedule.steps[: len(found.steps)])
         return violation is not None
@@ -102,20 +102,22 @@ class FaultShrinker:
         seeds = range(schedule.seed, schedule.seed + 1 + (0 if self._is_pinned and schedule.faults else other_seeds))
         return any(self._try(replace(schedule, seed=seed)) for seed in seeds)
 
-    def _leave_out_kinds(self) -> None:
+    def _drop_kinds(self) -> None:
         for rate in RATES_BY_HARSHNESS:
             self._try_steps(replace(step, rates=replace(step.rates, **{rate: 0})) for step in self._current.steps)
         self._try_steps(replace(step, timeout=USUAL_TIMEOUT) for step in self._current.steps)
 
-    def _leave_out_faults(self) -> None:
+    def _drop_faults(self) -> None:
         def attempt(kept: Sequence[tuple[int, SingleFault]]) -> FaultSchedule | None:
             steps = [replace(s, faults=tuple(fault for id, fault in kept if id == s.id)) for s in self._current.steps]
             return self._current if self._try_steps(steps, other_seeds=0) else None
 
-        for _ in shrink(self._current, lambda found: [(s.id, each) for s in found.steps for each in s.faults], attempt):
+        for _ in shrink(
+            self._current, lambda found: [(s.id, fault) for s in found.steps for fault in s.faults], attempt
+        ):
             pass
 
-    def _leave_out_steps(self) -> None:
+    def _drop_steps(self) -> None:
         """The last step stays, for the symptom to show in."""
 
         def attempt(kept: Sequence[ScheduleStep]) -> FaultSchedule | None:
@@ -130,7 +132,7 @@ class FaultShrinker:
                 pass
 
 
-def with_recoveries(schedule: FaultSchedule, duration: int) -> FaultSchedule:
+def with_liveness_limit(schedule: FaultSchedule, duration: int) -> FaultSchedule:
     steps = (replace(step, duration=duration) if step.do == "recover" else step for step in schedule.steps)
     return replace(schedule, steps=tuple(steps))
 
@@ -154,4 +156,4 @@ def simpler_steps(step: ScheduleStep) -> Iterator[ScheduleStep]:
     for fault in step.faults:
         if fault.kind == "pause" and fault.duration > MILLISECOND:
             shorter = replace(fault, duration=fault.duration // 4)
-            yield replace(step, faults=tuple(shorter if each == fault else each for each in step.faults))
+            yield replace(step, faults=tuple(shorter if other == fault else other for other in step.faults))

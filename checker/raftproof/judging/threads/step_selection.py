@@ -6,7 +6,7 @@ from itertools import groupby
 
 from raftproof.judging.threads.events import server_name
 from raftproof.judging.threads.monitor import DEADLOCK, NO_LEADER, RunViolation
-from raftproof.judging.threads.server_steps import ServerMoment, is_snapshot
+from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
 from raftproof.oracle import steps as trace
 from raftproof.oracle.inference import is_refusal
 from raftspec import properties
@@ -17,101 +17,101 @@ OF_THE_NETWORK = frozenset(["partition", "elect", "recover"])
 ALWAYS_SHOWN = frozenset(["crash", "resume", "snapshot", "restore", "transfer", "failure"])
 
 MAX_ROUTINE_STEPS = 5
-MAX_IN_RECOVERY = 6
+MAX_IN_LIVENESS_TEST = 6
 MAX_REPEATING_CALLS = 2
 MAX_WAITERS = 4
 
 
-def shown_moments(
-    moments: Sequence[ServerMoment], violation: RunViolation, causes: Collection[ServerMoment], is_readable: bool
-) -> list[ServerMoment]:
-    """Return the moments that lead to a violation: faults, won elections, and changes of logs and commit indexes."""
-    moments = [each for each in moments if each.position <= violation.position]
-    witnesses = [each for each in moments if each.position in violation.witnesses and not each.input]
+def select_steps(
+    steps: Sequence[ServerStep], violation: RunViolation, causes: Collection[ServerStep], is_readable: bool
+) -> list[ServerStep]:
+    """Return the steps that lead to a violation: faults, won elections, and changes of logs and commit indexes."""
+    steps = [step for step in steps if step.position <= violation.position]
+    violating_steps = [step for step in steps if step.position in violation.positions and not step.input]
     if violation.symptom.kind == "stall":
-        shown = list(of_stall(moments, violation, causes, is_readable))
-        return summarized(with_timeouts(shown, moments), causes, moments)
-    chosen = {*notable(moments, is_readable), *causes, *(last_commit(moments, each) for each in witnesses)}
-    chosen |= {shown_as(moments, each) for each in witnesses}
+        shown = list(steps_of_stall(steps, violation, causes, is_readable))
+        return summarized(with_timeouts(shown, steps), causes, steps)
+    chosen = {*notable(steps, is_readable), *causes, *(last_commit(steps, violating) for violating in violating_steps)}
+    chosen |= {shown_as(steps, violating) for violating in violating_steps}
     # A reply means little without its request. Without the state, the last reply is the best hint at a commit.
-    replies = [*causes, *(last_reply(moments, witness) for witness in witnesses if not is_readable)]
+    replies = [*causes, *(last_reply(steps, violating) for violating in violating_steps if not is_readable)]
     calls = {reply.call for reply in replies if reply and reply.event.kind == "return"}
-    chosen |= set() if is_readable else set(proposals_of(moments, witnesses))
-    shown = [each for each in moments if each in chosen or each.call in calls]
+    chosen |= set() if is_readable else set(proposals_of(steps, violating_steps))
+    shown = [step for step in steps if step in chosen or step.call in calls]
     # A lost write is about all disks. Without the state, the chains of messages that matter are unknown.
     if is_readable and violation.symptom.rule != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
-        shown = causal_past(shown, [*witnesses, *causes])
-    return summarized(with_timeouts(shown, moments), {*witnesses, *causes}, moments)
+        shown = causal_past(shown, [*violating_steps, *causes])
+    return summarized(with_timeouts(shown, steps), {*violating_steps, *causes}, steps)
 
 
-def proposals_of(moments: Sequence[ServerMoment], witnesses: Sequence[ServerMoment]) -> Iterator[ServerMoment]:
-    """Yield the proposals of the commands that the witnesses apply, unless a server is known to have accepted them."""
-    accepted = {each.event.command for each in moments if each.event.kind == "promise"}
-    commands = {each.event.command for each in witnesses if each.event.kind == "apply"} - accepted
-    return (each for each in moments if each.event.kind == "propose" and each.event.command in commands)
+def proposals_of(steps: Sequence[ServerStep], violating_steps: Sequence[ServerStep]) -> Iterator[ServerStep]:
+    """Yield the proposals that the violation applies, unless a server is known to have accepted them."""
+    accepted = {step.event.command for step in steps if step.event.kind == "promise"}
+    commands = {step.event.command for step in violating_steps if step.event.kind == "apply"} - accepted
+    return (step for step in steps if step.event.kind == "propose" and step.event.command in commands)
 
 
-def notable(moments: Sequence[ServerMoment], is_readable: bool) -> Iterator[ServerMoment]:
-    late_calls = delayed_calls(moments)
-    votes = counted_votes(moments)
+def notable(steps: Sequence[ServerStep], is_readable: bool) -> Iterator[ServerStep]:
+    late_calls = delayed_calls(steps)
+    votes = counted_votes(steps)
     known: set[object] = set()
-    for moment in moments:
-        event, before, after = moment.event, moment.before, moment.after
-        if not moment.input:
+    for step in steps:
+        event, before, after = step.event, step.before, step.after
+        if not step.input:
             is_fault = event.fault is not None and event.fault.kind in ("lose", "pause")
             is_write = event.kind == "promise" and not is_readable
             is_notable = is_fault or is_write or event.kind in ALWAYS_SHOWN or event.kind in OF_THE_NETWORK
-        elif moment.input == "start":
+        elif step.input == "start":
             is_notable = event.time > 0
         else:
             is_notable = (
-                brings_news(moment, known, is_readable)
-                or moment.call in late_calls
-                or (moment.call in votes and event.kind != "return")
+                brings_news(step, known, is_readable)
+                or step.call in late_calls
+                or (step.call in votes and event.kind != "return")
                 or (before.role == "leader") != (after.role == "leader")
                 or before.log != after.log
                 or (after.role == "leader" and before.commit != after.commit)
             )
         if is_notable:
-            yield moment
+            yield step
 
 
-def delayed_calls(moments: Sequence[ServerMoment]) -> set[int]:
-    return {each.event.call for each in moments if each.event.fault and each.event.fault.kind == "delay"}
+def delayed_calls(steps: Sequence[ServerStep]) -> set[int]:
+    return {step.event.call for step in steps if step.event.fault and step.event.fault.kind == "delay"}
 
 
-def counted_votes(moments: Sequence[ServerMoment]) -> set[int]:
+def counted_votes(steps: Sequence[ServerStep]) -> set[int]:
     """Return the calls with the votes that a leader has got before it began to lead."""
-    won = {(each.server, each.after.term) for each in moments if each.after.role == "leader"}
-    granted = [each for each in moments if isinstance(each.message, trace.RequestVoteResponse) and each.message.granted]
-    return {each.call for each in granted if each.before.role != "leader" and (each.server, each.after.term) in won}
+    won = {(step.server, step.after.term) for step in steps if step.after.role == "leader"}
+    granted = [step for step in steps if isinstance(step.message, trace.RequestVoteResponse) and step.message.granted]
+    return {step.call for step in granted if step.before.role != "leader" and (step.server, step.after.term) in won}
 
 
 def summarized(
-    shown: Sequence[ServerMoment], kept: Collection[ServerMoment], moments: Sequence[ServerMoment]
-) -> list[ServerMoment]:
+    shown: Sequence[ServerStep], kept: Collection[ServerStep], steps: Sequence[ServerStep]
+) -> list[ServerStep]:
     """In a long stretch of ordinary replication, join the steps of the same kind at each server."""
-    late_calls = delayed_calls(moments)
+    late_calls = delayed_calls(steps)
 
-    def is_routine(moment: ServerMoment) -> bool:
-        before, after = moment.before, moment.after
+    def is_routine(step: ServerStep) -> bool:
+        before, after = step.before, step.after
         only_grows = (before.term, before.role, before.log) == (after.term, after.role, after.log[: len(before.log)])
-        is_write = moment.event.kind == "promise" or (moment.input is not None and moment.after != moment.before)
-        return only_grows and is_write and not moment.repeats and moment not in kept and moment.call not in late_calls
+        is_write = step.event.kind == "promise" or (step.input is not None and step.after != step.before)
+        return only_grows and is_write and not step.repeats and step not in kept and step.call not in late_calls
 
-    result: list[ServerMoment] = []
+    result: list[ServerStep] = []
     for is_stretch, group in groupby(shown, is_routine):
         stretch = list(group)
         result += joined(stretch) if is_stretch and len(stretch) > MAX_ROUTINE_STEPS else stretch
     return result
 
 
-def joined(stretch: Sequence[ServerMoment]) -> list[ServerMoment]:
+def joined(stretch: Sequence[ServerStep]) -> list[ServerStep]:
     """Return one step of each kind with the changes of all: first the appends and stores, then the commits."""
-    kinds: dict[tuple[int, bool], list[ServerMoment]] = {}
-    for moment in stretch:
-        is_commit = moment.input is not None and moment.before.log == moment.after.log
-        kinds.setdefault((moment.server, is_commit), []).append(moment)
+    kinds: dict[tuple[int, bool], list[ServerStep]] = {}
+    for step in stretch:
+        is_commit = step.input is not None and step.before.log == step.after.log
+        kinds.setdefault((step.server, is_commit), []).append(step)
     steps = [
         replace(own[-1], position=own[-1 if is_commit else 0].position, before=own[0].before, count=len(own))
         for (_, is_commit), own in kinds.items()
@@ -119,83 +119,85 @@ def joined(stretch: Sequence[ServerMoment]) -> list[ServerMoment]:
     return sorted(steps, key=lambda step: step.position)
 
 
-def brings_news(moment: ServerMoment, known: set[object], is_readable: bool) -> bool:
+def brings_news(step: ServerStep, known: set[object], is_readable: bool) -> bool:
     """Return whether a message is the first of its kind that matters, although no log shows its effect."""
-    message, count = moment.message, len(known)
-    is_accepted = any(isinstance(each, trace.AppendEntriesResponse) and each.success for each in moment.sends)
+    message, count = step.message, len(known)
+    is_accepted = any(isinstance(sent, trace.AppendEntriesResponse) and sent.success for sent in step.sends)
     if isinstance(message, trace.InstallSnapshot):
-        known.add((moment.server, message.index, message.term))
+        known.add((step.server, message.index, message.term))
     elif isinstance(message, trace.Other) and is_snapshot(message):
-        known.add((moment.server, message.what, message.term))
-    elif moment.after.role != "leader" and any(isinstance(each, trace.AppendEntries) for each in moment.sends):
-        known.add((moment.server, "sends as a follower", moment.after.term))
+        known.add((step.server, message.what, message.term))
+    elif step.after.role != "leader" and any(isinstance(sent, trace.AppendEntries) for sent in step.sends):
+        known.add((step.server, "sends as a follower", step.after.term))
     elif isinstance(message, trace.AppendEntries) and message.entries and is_accepted and not is_readable:
-        known.add((moment.server, message.entries[-1]))
+        known.add((step.server, message.entries[-1]))
     return len(known) > count
 
 
-def earlier_steps(moments: Sequence[ServerMoment], moment: ServerMoment) -> Iterator[ServerMoment]:
-    """Yield the steps of the same server before a moment, the latest first."""
-    own = (each for each in reversed(moments) if each.server == moment.server and each.input)
-    return (each for each in own if each.position <= moment.position)
+def earlier_steps(steps: Sequence[ServerStep], step: ServerStep) -> Iterator[ServerStep]:
+    """Yield the steps of the same server before a step, the latest first."""
+    own = (other for other in reversed(steps) if other.server == step.server and other.input)
+    return (other for other in own if other.position <= step.position)
 
 
-def last_commit(moments: Sequence[ServerMoment], witness: ServerMoment) -> ServerMoment | None:
+def last_commit(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep | None:
     """Return the step in which a server has learned that the entry is committed which it applies."""
-    steps = earlier_steps(moments, witness) if witness.event.kind == "apply" else ()
-    return next((each for each in steps if each.before.commit < witness.event.index <= each.after.commit), None)
+    earlier = earlier_steps(steps, violating) if violating.event.kind == "apply" else ()
+    return next((step for step in earlier if step.before.commit < violating.event.index <= step.after.commit), None)
 
 
-def last_reply(moments: Sequence[ServerMoment], witness: ServerMoment) -> ServerMoment | None:
-    steps = earlier_steps(moments, witness) if witness.event.kind == "apply" and witness.after.role == "leader" else ()
-    return next((step for step in steps if step.event.kind == "return"), None)
+def last_reply(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep | None:
+    earlier = (
+        earlier_steps(steps, violating) if violating.event.kind == "apply" and violating.after.role == "leader" else ()
+    )
+    return next((step for step in earlier if step.event.kind == "return"), None)
 
 
-def shown_as(moments: Sequence[ServerMoment], witness: ServerMoment) -> ServerMoment:
+def shown_as(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep:
     """Return the step that says the same as an event, and more; else the event itself."""
-    event = witness.event
-    for step in earlier_steps(moments, witness):
+    event = violating.event
+    for step in earlier_steps(steps, violating):
         is_elected = step.before.role != "leader" and (step.after.role, step.after.term) == ("leader", event.term)
         vote = trace.RequestVoteResponse(
             True, sender=server_name(event.server), to=server_name(event.peer), term=event.term
         )
         if (event.kind == "leadership" and is_elected) or (event.kind == "vote" and vote in step.sends):
             return step
-    return witness
+    return violating
 
 
-def causal_past(moments: Sequence[ServerMoment], targets: Sequence[ServerMoment]) -> list[ServerMoment]:
+def causal_past(steps: Sequence[ServerStep], targets: Sequence[ServerStep]) -> list[ServerStep]:
     """Leave out the steps that no chain of messages connects with a target. Faults stay: they prevent such chains."""
     needed_until: dict[str, int] = {}
     for target in targets:
         name = server_name(target.server)
         needed_until[name] = max(target.position, needed_until.get(name, 0))
     kept = []
-    for moment in reversed(moments):
-        is_fault = moment.event.kind in OF_THE_NETWORK or moment.event.kind in ("fault", "crash")
-        if is_fault or moment.position <= needed_until.get(server_name(moment.server), 0):
-            kept.append(moment)
-            if moment.message:
-                needed_until[moment.message.sender] = max(moment.sent_at, needed_until.get(moment.message.sender, 0))
+    for step in reversed(steps):
+        is_fault = step.event.kind in OF_THE_NETWORK or step.event.kind in ("fault", "crash")
+        if is_fault or step.position <= needed_until.get(server_name(step.server), 0):
+            kept.append(step)
+            if step.message:
+                needed_until[step.message.sender] = max(step.sent_at, needed_until.get(step.message.sender, 0))
     return kept[::-1]
 
 
-def with_timeouts(shown: Sequence[ServerMoment], moments: Sequence[ServerMoment]) -> list[ServerMoment]:
+def with_timeouts(shown: Sequence[ServerStep], steps: Sequence[ServerStep]) -> list[ServerStep]:
     """Add the start of each election that is shown."""
-    asked = {(each.message.sender, each.message.term) for each in shown if isinstance(each.message, trace.RequestVote)}
-    asked |= {(server_name(each.server), each.after.term) for each in shown if each.after.role == "leader"}
+    asked = {(step.message.sender, step.message.term) for step in shown if isinstance(step.message, trace.RequestVote)}
+    asked |= {(server_name(step.server), step.after.term) for step in shown if step.after.role == "leader"}
     timeouts = [
-        each for each in moments if each.input == "timeout" and (server_name(each.server), each.after.term) in asked
+        step for step in steps if step.input == "timeout" and (server_name(step.server), step.after.term) in asked
     ]
     chosen = {*shown, *timeouts}
-    return without_idle_partitions([each for each in moments if each in chosen])
+    return without_idle_partitions([step for step in steps if step in chosen])
 
 
-def without_idle_partitions(shown: Sequence[ServerMoment]) -> list[ServerMoment]:
+def without_idle_partitions(shown: Sequence[ServerStep]) -> list[ServerStep]:
     """Of changes of the network in a row, keep the last one, unless it changes nothing."""
     kept = []
     network: tuple[str, tuple[int, ...]] = ("partition", ())
-    for is_of_network, group in groupby(shown, lambda each: each.event.kind in OF_THE_NETWORK):
+    for is_of_network, group in groupby(shown, lambda step: step.event.kind in OF_THE_NETWORK):
         stretch = list(group)
         event = stretch[-1].event
         if not is_of_network:
@@ -206,49 +208,49 @@ def without_idle_partitions(shown: Sequence[ServerMoment]) -> list[ServerMoment]
     return kept
 
 
-def of_stall(
-    moments: Sequence[ServerMoment], violation: RunViolation, causes: Collection[ServerMoment], is_readable: bool
-) -> Iterator[ServerMoment]:
-    """Yield the way into a stall, the beginning of the recovery, the calls that repeat, and blocked goroutines."""
-    start = violation.witnesses[0]
-    changes = list(notable(moments, is_readable))
+def steps_of_stall(
+    steps: Sequence[ServerStep], violation: RunViolation, causes: Collection[ServerStep], is_readable: bool
+) -> Iterator[ServerStep]:
+    """Yield the way into a stall, the beginning of the liveness test, the calls that repeat, and blocked goroutines."""
+    start = violation.positions[0]
+    changes = list(notable(steps, is_readable))
     yield from causes
-    yield from (each for each in changes if each.position <= start)
-    # The client retries for the whole recovery, so only the first change of each kind at each server is news.
-    later = {(each.server, each.input, type(each.message)): each for each in changes[::-1] if each.position > start}
-    yield from sorted(later.values(), key=lambda each: each.position)[:MAX_IN_RECOVERY]
-    calls = repeating(moments, violation)
+    yield from (step for step in changes if step.position <= start)
+    # The client retries for the whole liveness test, so only the first change of each kind at each server is news.
+    later = {(step.server, step.input, type(step.message)): step for step in changes[::-1] if step.position > start}
+    yield from sorted(later.values(), key=lambda step: step.position)[:MAX_IN_LIVENESS_TEST]
+    calls = repeating(steps, violation)
     yield from calls
-    waiters = [each for each in moments if each.event.kind == "waiter" and each.server in violation.servers]
+    waiters = [step for step in steps if step.event.kind == "waiter" and step.server in violation.servers]
     if violation.symptom.detail != DEADLOCK:
-        waiters = [each for each in waiters if each.event.text != "call"]
-    blocked = [each for each in waiters if each.event.ok or "Lock" in each.event.text or "send" in each.event.text]
+        waiters = [step for step in waiters if step.event.text != "call"]
+    blocked = [step for step in waiters if step.event.ok or "Lock" in step.event.text or "send" in step.event.text]
     # Any server has idle goroutines, and many leak some. They are suspects only if the calls explain nothing.
     is_explained = any(map(is_setback, calls)) and violation.symptom.detail != NO_LEADER
     suspects = [] if is_explained else blocked or waiters
-    yield from sorted(suspects, key=lambda each: not each.event.ok)[:MAX_WAITERS]
+    yield from sorted(suspects, key=lambda step: not step.event.ok)[:MAX_WAITERS]
 
 
-def is_setback(moment: ServerMoment) -> bool:
-    return any(map(is_refusal, moment.sends)) or isinstance(moment.message, trace.InstallSnapshot)
+def is_setback(step: ServerStep) -> bool:
+    return any(map(is_refusal, step.sends)) or isinstance(step.message, trace.InstallSnapshot)
 
 
-def repeating(moments: Sequence[ServerMoment], violation: RunViolation) -> list[ServerMoment]:
-    """Return some calls of the servers that do not recover, from the second half of the recovery; refusals first."""
+def repeating(steps: Sequence[ServerStep], violation: RunViolation) -> list[ServerStep]:
+    """Return some calls of the stalled servers, from the second half of the liveness test; refusals first."""
     if violation.symptom.detail == DEADLOCK:
         return []
-    began = next(each.event.time for each in moments if each.position == violation.witnesses[0])
-    late = [each for each in moments if each.call and 2 * each.event.time > began + moments[-1].event.time]
-    returned = {each.call for each in late if each.event.kind == "return"}
+    began = next(step.event.time for step in steps if step.position == violation.positions[0])
+    late = [step for step in steps if step.call and 2 * step.event.time > began + steps[-1].event.time]
+    returned = {step.call for step in late if step.event.kind == "return"}
     stuck = set(map(server_name, violation.servers))
-    requests = [each for each in late if each.event.kind != "return" and each.call in returned]
+    requests = [step for step in late if step.event.kind != "return" and step.call in returned]
     last_of_kind = {
-        (is_setback(each), type(each.message)): each.call
-        for each in requests
-        if each.message and {each.message.sender, each.message.to} & stuck
+        (is_setback(step), type(step.message)): step.call
+        for step in requests
+        if step.message and {step.message.sender, step.message.to} & stuck
     }
     calls = sorted([call for (is_bad, _), call in last_of_kind.items() if is_bad] or last_of_kind.values())
-    chosen = [each for each in late if each.call in calls[-MAX_REPEATING_CALLS:]]
-    for moment in chosen:
-        moment.repeats = True
+    chosen = [step for step in late if step.call in calls[-MAX_REPEATING_CALLS:]]
+    for step in chosen:
+        step.repeats = True
     return chosen

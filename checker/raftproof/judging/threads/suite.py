@@ -15,7 +15,7 @@ from raftproof.common.tasks import Tasks
 from raftproof.common.wording import counted
 from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.findings.symptoms import Symptom
-from raftproof.judging.threads.generator import Ingredient, schedule_for
+from raftproof.judging.threads.generator import FaultKind, schedule_for
 from raftproof.judging.threads.monitor import RunViolation, violations_in
 from raftproof.judging.threads.program import Program, SimulatedRun
 from raftproof.judging.threads.reproductions import (
@@ -27,7 +27,7 @@ from raftproof.judging.threads.reproductions import (
     shrunk_reproduction,
 )
 from raftproof.judging.threads.schedules import FaultSchedule
-from raftproof.judging.threads.shrinking import SHORT_RECOVERY, pinned, with_recoveries
+from raftproof.judging.threads.shrinking import SHORT_LIVENESS_TEST, pinned, with_liveness_limit
 
 # In points of the deterministic runtime. A core does about a million per second.
 SEARCH_WORK = 50_000_000
@@ -36,12 +36,12 @@ SHRINK_WORK = 6_000_000
 MIN_SHRINK_WORK = 500_000
 BATCH_WORK = 200_000
 
-BATCHES_PER_ROUND = 24
+BATCHES_PER_PASS = 24
 REPEAT_EVERY = 16
 MAX_SHRUNK_SYMPTOMS = 10
 MAX_ATTEMPTS = 3
 """So many runs with one symptom are shrunk at most."""
-SHORT_TIMELINE = 40
+SHORT_NARRATION = 40
 """For a longer one, another run with the same symptom is shrunk, too."""
 
 ACTIVITIES = {
@@ -58,7 +58,7 @@ FAULT_NAMES = {"lose": "lost messages", "delay": "late messages", "pause": "paus
 class ThreadsPlan:
     """The options of a suite. `runs` replaces the budget."""
 
-    ingredients: frozenset[Ingredient]
+    fault_kinds: frozenset[FaultKind]
     first_seed: int = 1
     runs: int | None = None
     effort: float = 1.0
@@ -107,17 +107,17 @@ def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], se
     """Run some seeds. A sample is repeated, and so is each run with a symptom that is not `known` from earlier ones."""
     totals = RunTotals()
     for seed in takewhile(lambda _: not plan.is_late, seeds):
-        part, schedule = schedule_for(seed, plan.ingredients, plan.servers)
+        part, schedule = schedule_for(seed, plan.fault_kinds, plan.servers)
         # A stall is expensive to watch, and may be frequent. Only one of a new kind is watched to its end.
-        run = program.run(with_recoveries(schedule, SHORT_RECOVERY))
+        run = program.run(with_liveness_limit(schedule, SHORT_LIVENESS_TEST))
         violations = violations_in(run)
-        if any(each.symptom.kind == "stall" and each.symptom not in known for each in violations):
+        if any(violation.symptom.kind == "stall" and violation.symptom not in known for violation in violations):
             totals.work += run.work
             run = program.run(schedule)
             violations = violations_in(run)
         totals.add(RunTotals(Counter([part]), Counter(activities_in(run)), run.work, run.events[-1].time))
         totals.cluster_sizes.add(schedule.servers)
-        symptoms = {each.symptom for each in violations}
+        symptoms = {violation.symptom for violation in violations}
         if run.limit:
             totals.doubts[seed] = run.limit
         elif symptoms - known or (seed - plan.first_seed) % REPEAT_EVERY == 0:
@@ -126,7 +126,9 @@ def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], se
                 totals.doubts[seed] = VIOLATION_NOT_REPEATED if violations else NOT_REPEATED
                 continue
         known |= symptoms
-        totals.candidates += [candidate_of(run, each, schedule, f"{part}, seed {seed}") for each in violations]
+        totals.candidates += [
+            candidate_of(run, violation, schedule, f"{part}, seed {seed}") for violation in violations
+        ]
     return totals
 
 
@@ -153,10 +155,10 @@ def activities_in(run: SimulatedRun) -> Iterator[str]:
 def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSchedule, found_by: str) -> Candidate:
     faults = pinned(run, violation.position).faults
     is_harsh = run.schedule.servers % 2 == 0 or any(
-        each.kind == "pause" or (each.kind == "delay" and not 0 < each.duration <= USUAL_DELAYS[each.at])
-        for each in faults
+        fault.kind == "pause" or (fault.kind == "delay" and not 0 < fault.duration <= USUAL_DELAYS[fault.at])
+        for fault in faults
     )
-    features = frozenset(FEATURES[each.kind] for each in run.events[: violation.position] if each.kind in FEATURES)
+    features = frozenset(FEATURES[event.kind] for event in run.events[: violation.position] if event.kind in FEATURES)
     return Candidate((is_harsh, schedule.servers, violation.position), violation.symptom, schedule, found_by, features)
 
 
@@ -174,7 +176,7 @@ def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[
     best: dict[frozenset[str], RunReproduction] = {}  # by the features that it needs
 
     def is_promising(candidate: Candidate) -> bool:
-        return not any(needs <= candidate.features and each.length < SHORT_TIMELINE for needs, each in best.items())
+        return not any(needs <= candidate.features and known.length < SHORT_NARRATION for needs, known in best.items())
 
     # The first candidate has the mildest faults. If it stays long, the shortest runs are the best second chance.
     ordered = [*candidates[:1], *sorted(candidates[1:], key=lambda candidate: candidate.rank[-1])]
@@ -182,7 +184,7 @@ def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[
         if found := shrunk_reproduction(program, candidate, work // attempt):
             rivals = (best.get(found.features, found), found)
             best[found.features] = min(
-                rivals, key=lambda rival: (max(rival.length, SHORT_TIMELINE), len(rival.harsh_needs), rival.length)
+                rivals, key=lambda rival: (max(rival.length, SHORT_NARRATION), len(rival.harsh_needs), rival.length)
             )
     return list(best.values())
 
@@ -208,13 +210,13 @@ class ThreadsSuite:
             self.early_end = "interrupted"
         for symptom, candidates in self.candidates().items():
             if symptom not in self.reproductions:
-                found = (repeated(self._program, each.schedule, each) for each in candidates[:MAX_ATTEMPTS])
+                found = (repeated(self._program, run.schedule, run) for run in candidates[:MAX_ATTEMPTS])
                 self.reproductions[symptom] = list(islice(filter(None, found), 1))
 
     def candidates(self) -> dict[Symptom, list[Candidate]]:
         """Return the runs with each symptom, the most promising first."""
         found = defaultdict(list)
-        for candidate in sorted(self.totals.candidates, key=lambda each: (each.rank, each.found_by)):
+        for candidate in sorted(self.totals.candidates, key=lambda candidate: (candidate.rank, candidate.found_by)):
             found[candidate.symptom].append(candidate)
         return found
 
@@ -232,9 +234,11 @@ class ThreadsSuite:
         while self._done() < 1 and seed < end and not self.early_end:
             runs = totals.runs.total()
             size = max(1, BATCH_WORK * runs // totals.work) if runs else 1
-            batches = [range(first, min(first + size, end)) for first in range(seed, end, size)[:BATCHES_PER_ROUND]]
+            batches = [range(first, min(first + size, end)) for first in range(seed, end, size)[:BATCHES_PER_PASS]]
             seed = batches[-1].stop
-            work = partial(run_batch, self._program, plan, frozenset(each.symptom for each in totals.candidates))
+            work = partial(
+                run_batch, self._program, plan, frozenset(candidate.symptom for candidate in totals.candidates)
+            )
             for seeds, result in tasks.completed(work, batches, tasks.width, in_new_process=False):
                 self._add(result or RunTotals(doubts={seeds.start: "its worker was lost"}))
                 if self._done() > 2:  # the runs are far more expensive than expected, as with an endless loop
@@ -245,9 +249,11 @@ class ThreadsSuite:
                 self.early_end = "--fail-fast"
 
     def _add(self, result: RunTotals) -> None:
-        known = {each.symptom for each in self.totals.candidates}
+        known = {candidate.symptom for candidate in self.totals.candidates}
         self.totals.add(result)
-        for symptom in dict.fromkeys(each.symptom for each in result.candidates if each.symptom not in known):
+        for symptom in dict.fromkeys(
+            candidate.symptom for candidate in result.candidates if candidate.symptom not in known
+        ):
             detail = symptom.detail and f" ({symptom.detail})"
             self._progress(SuiteProgress(f"found: {symptom.rule} is violated{detail}", is_news=True))
         runs = counted(self.totals.runs.total(), "run")

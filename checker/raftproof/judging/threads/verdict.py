@@ -11,15 +11,15 @@ from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, Skippe
 from raftproof.judging.findings.symptoms import FaultClass, Symptom
 from raftproof.judging.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.judging.threads.reproductions import RunReproduction
-from raftproof.judging.threads.schedules import RECOVERY_TIME, SECOND
-from raftproof.judging.threads.suite import NOT_REPEATED, SHORT_TIMELINE, VIOLATION_NOT_REPEATED, ThreadsSuite
+from raftproof.judging.threads.schedules import LIVENESS_TEST_TIME, SECOND
+from raftproof.judging.threads.suite import NOT_REPEATED, SHORT_NARRATION, VIOLATION_NOT_REPEATED, ThreadsSuite
 from raftspec import properties
 
 AGAINST = "the properties of Raft that are visible at its interface"
 
 ASSUMPTIONS = (
     "messages may be lost, delayed and reordered, but never arrive twice",
-    f"once faults stop, a correct Raft recovers within {RECOVERY_TIME // SECOND} s of virtual time",
+    f"once faults stop, a correct Raft recovers within {LIVENESS_TEST_TIME // SECOND} s of virtual time",
 )
 
 ALWAYS_LEFT_OUT = SkippedPart(
@@ -52,7 +52,9 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
 
 def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
-    findings = short_first(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
+    findings = short_first(
+        merge_findings(distinct([reproduction for found in suite.reproductions.values() for reproduction in found]))
+    )
     untested = [part.name for part in (*left_out, *not_observed(suite))]
     is_unconfirmed = VIOLATION_NOT_REPEATED in totals.doubts.values() or not all(suite.reproductions.values())
     return ThreadsJudgement(
@@ -81,7 +83,7 @@ def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[R
     """Order findings for a reader: the short ones by severity and length, then the ones that did not shrink well."""
 
     def key(finding: Finding[RunReproduction]) -> tuple[bool, int, int]:
-        return finding.main.length > SHORT_TIMELINE, get_args(FaultClass).index(finding.kind), finding.main.length
+        return finding.main.length > SHORT_NARRATION, get_args(FaultClass).index(finding.kind), finding.main.length
 
     return tuple(sorted(findings, key=key))
 
@@ -90,10 +92,10 @@ def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproducti
     """Leave out a stall of a majority if all servers have the same one: that says more."""
 
     def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
-        rules = (found.symptom.rule, other.symptom.rule)
+        violated = (found.symptom.rule, other.symptom.rule)
         goals = (found.symptom.detail, other.symptom.detail)
         is_alike = goals[0] == goals[1] or goals == (NO_COMMIT, BEHIND)
-        is_weaker = rules == (properties.AVAILABILITY.name, properties.LIVENESS.name)
+        is_weaker = violated == (properties.AVAILABILITY.name, properties.LIVENESS.name)
         return is_weaker and is_alike and other.features <= found.features
 
     return (found for found in reproductions if not any(is_implied(found, other) for other in reproductions))
@@ -122,9 +124,9 @@ def not_observed(suite: ThreadsSuite) -> Iterator[SkippedPart]:
     seen = suite.totals.statistics
     if seen["elections"] and not seen["votes"]:
         yield SkippedPart("One Vote per Term", "no reply was recognized as a vote")
-    if seen["commits"] and "crashes" not in suite.plan.ingredients:
+    if seen["commits"] and "crashes" not in suite.plan.fault_kinds:
         yield SkippedPart("Acknowledged Writes Are Never Lost", "it is checked only in runs with crashes")
     elif seen["commits"] and not seen["commits found on disks"]:
         yield SkippedPart("Acknowledged Writes Are Never Lost", "no command was recognized on a disk")
-    if "snapshots" in suite.plan.ingredients and not seen["restored snapshots"]:
+    if "snapshots" in suite.plan.fault_kinds and not seen["restored snapshots"]:
         yield SkippedPart("the transfer of snapshots", "no server restored another server's snapshot")

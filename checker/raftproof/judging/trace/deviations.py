@@ -131,7 +131,7 @@ class ObservedStep(ActionSequence):
         possible = [first]
         if not self._actions.when_appended:
             possible += [AppliedConfiguration(index, members) for index, members in now.log.changes]
-        start = next((each for each in possible if each.members == state.configuration), first)
+        start = next((applied for applied in possible if applied.members == state.configuration), first)
         commits_as_leader = goes_on and state.role == "leader"
         commit = min(state.commit, self.now.commit_index) if commits_as_leader else state.commit
         self.restart(commit, start.index, start.members)

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from raftproof.common.errors import known_name
 from raftproof.oracle.actions import ACTIONS, StepViolation
-from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
+from raftproof.oracle.sequence import CHANGED_BY, USUAL_ACTION_OF
 from raftspec import properties
 
 
@@ -163,7 +163,7 @@ def all_guards() -> Iterator[Guard]:
             yield from (Guard(name, action, guard, is_needed) for name, guard in guards.items())
     # The effect of an action is a guard, too: Restart.log says that a restart keeps the log.
     effects = [(action, value) for action, values in CHANGED_BY.items() for value in values]
-    effects += [(action, value) for value, action in RULE_OF.items()]
+    effects += [(action, value) for value, action in USUAL_ACTION_OF.items()]
     for action, value in effects:
         name = f"{action}.{'log' if value == 'last index' else value.replace(' ', '-')}"
         yield Guard(EFFECT_NAMES.get(name, name), action, value, True)

@@ -122,10 +122,10 @@ class DiskPromises:
             return
         states = (*in_memory, self._old_disk, *self._past)
         logs = (state.log for state in states)
-        terms = [each for each in states if each.current_term == disk.current_term]
+        terms = [state for state in states if state.current_term == disk.current_term]
         if not any(disk.log.common_with(log) == disk.log.last for log in logs):
             yield StepViolation(PENDING_WRITES, f"its disk has the log {disk.log}, which it never had", "invented")
-        elif not any(disk.voted_for in (None, each.voted_for) for each in terms):
+        elif not any(disk.voted_for in (None, state.voted_for) for state in terms):
             vote = f"a vote for {disk.voted_for}" if disk.voted_for else "no vote"
             reason = f"its disk has term {disk.current_term} and {vote}, which it never had"
             yield StepViolation(PENDING_WRITES, reason, "invented")
@@ -143,7 +143,7 @@ class DiskPromises:
                 PENDING_WRITES, f"a disk write undoes something that the server had promised: {lack}", "taken back"
             )
             self._promised = Promise()
-        promises = [each for message in step.sends for each in self._promises_in(message, past.origin_of(message, now))]
+        promises = [made for message in step.sends for made in self._promises_in(message, past.origin_of(message, now))]
         if counted_itself:
             promise = Promise(now.current_term, last=counted_itself)
             promises.append(("commit", f"it counts itself to commit entry {counted_itself}", promise))

@@ -208,10 +208,10 @@ class SafetyProperties:
         another server may have received. If it sent no AppendEntries in a term, any server may lead that term.
         """
         for known in (self._data, self._members):
-            for entry in [each for each in known if each.term > after_term]:
+            for entry in [entry for entry in known if entry.term > after_term]:
                 if self._leaders.get(entry.term) == server and entry.at > self._last_sent.get(entry.term, 0):
                     del known[entry]
-        for term in [each for each, leader in self._leaders.items() if leader == server and each > after_term]:
+        for term in [term for term, leader in self._leaders.items() if leader == server and term > after_term]:
             if term not in self._last_sent:
                 del self._leaders[term]
 

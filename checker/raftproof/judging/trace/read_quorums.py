@@ -3,7 +3,8 @@
 Libraries confirm a read with heartbeats, log entries or messages of their own, so the guard follows causality instead
 of any one protocol. Without a clock, a reader can know that another server's state is recent only if a chain of
 messages leads from the read to that server, and another chain leads back to the answer. The servers on such round
-trips are the read's *witnesses*. An acknowledgement of an earlier heartbeat is on no round trip, whenever it arrives.
+trips are the read's *on_round_trips*. An acknowledgement of an earlier heartbeat is on no round trip, whenever it
+arrives.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -20,7 +21,7 @@ MessageIds = tuple[str | int | None, ...]
 RESPONSES = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
 
 
-class CausalMoment(NamedTuple):
+class CausalPoint(NamedTuple):
     """The state of a server when it gets an input or ends a step. It may use any configuration from `settled` on."""
 
     server: str
@@ -39,40 +40,38 @@ class ReadConfirmations:
     def __init__(self, header: msg.TraceHeader) -> None:
         self._when_appended = header.configuration_from == "appended"
         self._latest: dict[str, tuple[SpecServer, int]] = {}
-        self._moments: list[CausalMoment] = []
+        self._points: list[CausalPoint] = []
         self._open_reads: dict[tuple[str, str], int] = {}
-        """For each server and read name, the position in `_moments` at which the read began."""
+        """For each server and read name, the position in `_points` at which the read began."""
 
     def note_read(self, server: str, read: str) -> None:
-        self._open_reads.setdefault((server, read), len(self._moments))
-        self._moments.append(CausalMoment(server, *self._latest[server]))
+        self._open_reads.setdefault((server, read), len(self._points))
+        self._points.append(CausalPoint(server, *self._latest[server]))
 
     def note_delivery(self, message: msg.Message) -> None:
         if self._open_reads:
             state, settled = self._latest[message.to]
             is_deposing = type(message) in RESPONSES and message.term > state.current_term
-            self._moments.append(
-                CausalMoment(message.to, state, settled, received=() if is_deposing else (message.id,))
-            )
+            self._points.append(CausalPoint(message.to, state, settled, received=() if is_deposing else (message.id,)))
 
     def note_step(self, step: msg.TraceStep, after: SpecServer) -> None:
         settled = after.commit_index if self._when_appended else after.applied
         self._latest[step.server] = after, settled
         if self._open_reads:
-            self._moments.append(CausalMoment(step.server, after, settled, sent=tuple(sent.id for sent in step.sends)))
+            self._points.append(CausalPoint(step.server, after, settled, sent=tuple(sent.id for sent in step.sends)))
 
     def check_answer(self, server: str, answer: msg.ReadAnswer) -> StepViolation | None:
         """Return the false guard if the step that was noted last answers a read which no quorum has confirmed."""
         start = self._open_reads.pop((server, answer.read), None)
         if start is None:
             return None
-        witnesses = find_round_trips(server, self._moments[start:])
-        confirming = find_confirming(witnesses, answer.applied)
-        # The members may change during a read, and no step shows at which moment the library has counted.
-        counting = [moment for moment in witnesses if moment.state.leader or moment.server == server]
+        on_round_trips = find_round_trips(server, self._points[start:])
+        confirming = find_confirming(on_round_trips, answer.applied)
+        # The members may change during a read, and no step shows when the library has counted.
+        counting = [point for point in on_round_trips if point.state.leader or point.server == server]
         if any(members.is_quorum(confirming) for members in possible_configurations(counting)):
             return None
-        leader = next((moment for moment in counting if moment.state.leader), counting[0])
+        leader = next((point for point in counting if point.state.leader), counting[0])
         reason = (
             f"read {answer.read} is answered, but since it began, a leader has been confirmed at most by "
             f"{msg.in_braces(confirming)}, which is no quorum of {leader.state.configuration}"
@@ -81,38 +80,38 @@ class ReadConfirmations:
         return StepViolation(guard.action, reason, guard.guard)
 
 
-def find_round_trips(reader: str, moments: Sequence[CausalMoment]) -> list[CausalMoment]:
-    """Return the moments that happened after the reader's first moment and before its last one, the latest first."""
-    after_read = list(follow_messages(reader, moments, is_forward=True))
+def find_round_trips(reader: str, points: Sequence[CausalPoint]) -> list[CausalPoint]:
+    """Return the points that happened after the reader's first point and before its last one, the latest first."""
+    after_read = list(follow_messages(reader, points, is_forward=True))
     return list(follow_messages(reader, reversed(after_read), is_forward=False))
 
 
-def follow_messages(origin: str, moments: Iterable[CausalMoment], is_forward: bool) -> Iterator[CausalMoment]:
-    """Yield the moments that chains of messages reach from the server `origin`, forward or backward in time."""
+def follow_messages(origin: str, points: Iterable[CausalPoint], is_forward: bool) -> Iterator[CausalPoint]:
+    """Yield the points that chains of messages reach from the server `origin`, forward or backward in time."""
     servers = {origin}
     messages: set[str | int | None] = set()
-    for moment in moments:
-        entering, leaving = (moment.received, moment.sent) if is_forward else (moment.sent, moment.received)
-        if moment.server in servers or not messages.isdisjoint(entering):
-            servers.add(moment.server)
+    for point in points:
+        entering, leaving = (point.received, point.sent) if is_forward else (point.sent, point.received)
+        if point.server in servers or not messages.isdisjoint(entering):
+            servers.add(point.server)
             messages.update(leaving)
-            yield moment
+            yield point
 
 
-def find_confirming(witnesses: Sequence[CausalMoment], applied: int) -> frozenset[str]:
-    """Return the witnesses that cannot have helped a later leader to commit an entry which the answer lacks.
+def find_confirming(on_round_trips: Sequence[CausalPoint], applied: int) -> frozenset[str]:
+    """Return the on_round_trips that cannot have helped a later leader to commit an entry which the answer lacks.
 
     Such a witness was in no later term than the leader, or had no entry beyond the answer. The second condition allows
     a reader to ask a quorum for the lengths of their logs, without any leader.
     """
-    reader = witnesses[0].state
+    reader = on_round_trips[0].state
     answered_term = reader.log.term_at(min(applied, reader.commit_index))
-    term = max([answered_term, *(moment.state.current_term for moment in witnesses if moment.state.leader)])
+    term = max([answered_term, *(point.state.current_term for point in on_round_trips if point.state.leader)])
     return frozenset(
-        moment.server for moment in witnesses if moment.state.current_term <= term or moment.state.log.last <= applied
+        point.server for point in on_round_trips if point.state.current_term <= term or point.state.log.last <= applied
     )
 
 
-def possible_configurations(moments: Iterable[CausalMoment]) -> Iterator[msg.TraceConfiguration]:
-    for moment in moments:
-        yield from configurations_from(moment.state, moment.settled)
+def possible_configurations(points: Iterable[CausalPoint]) -> Iterator[msg.TraceConfiguration]:
+    for point in points:
+        yield from configurations_from(point.state, point.settled)

@@ -234,15 +234,15 @@ class TraceValidator(SafetyValidator):
             super()._check_content(step, prev, entries, is_sent)
         except StepViolation as violation:
             before = self._servers.get(step.server, self._initial)
-            rule = None
+            blamed = None
             if is_sent:
-                rule = ("AppendEntries", "append_entry")
+                blamed = ("AppendEntries", "append_entry")
             elif type(step.message) is msg.AppendEntries:
-                rule = ("HandleAppendEntries", "log")
+                blamed = ("HandleAppendEntries", "log")
             elif before.leader and step.state.role == "leader" and prev < before.log.last:
-                rule = (properties.LEADER_APPEND_ONLY.name, "log")
-            if rule and not self._is_strict:
-                self._note_deviation(StepViolation(rule[0], violation.reason, rule[1]))
+                blamed = (properties.LEADER_APPEND_ONLY.name, "log")
+            if blamed and not self._is_strict:
+                self._note_deviation(StepViolation(blamed[0], violation.reason, blamed[1]))
             raise
 
     def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:

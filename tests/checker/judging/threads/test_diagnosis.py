@@ -10,7 +10,7 @@ from raftproof.judging.report.narrators.threads import TimelineNarrator
 from raftproof.judging.threads.events import NOBODY, RecordedEntry, RecordedMessage, RecordedState, RunEvent
 from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.reproductions import RunReproduction, reproduction_of
-from raftproof.judging.threads.suite import SEARCH_WORK_WITH_FINDINGS, SHORT_TIMELINE, shrink_work
+from raftproof.judging.threads.suite import SEARCH_WORK_WITH_FINDINGS, SHORT_NARRATION, shrink_work
 from raftproof.judging.threads.verdict import short_first
 from tests.checker.judging.threads.runs import X1, X2, applies, leads, restores, run_of
 
@@ -123,7 +123,7 @@ def test_a_deletion_is_told_completely_although_a_picture_shows_only_the_last_en
 
 def test_a_long_finding_is_listed_last() -> None:
     short = Finding(explain(COMMIT))
-    long = Finding(replace(short.main, timeline=[*short.main.timeline] * SHORT_TIMELINE))
+    long = Finding(replace(short.main, shown_steps=[*short.main.shown_steps] * SHORT_NARRATION))
     assert short_first([long, short]) == (short, long)
 
 

@@ -16,8 +16,8 @@ def promises(server: int, command: int, index: int, term: int) -> RunEvent:
     return RunEvent("promise", server=server, command=command, index=index, term=term)
 
 
-def recovery(*events: RunEvent, down: tuple[int, ...] = (), needs_commit: bool = True) -> list[RunEvent]:
-    return [RunEvent("recover", servers=down, command=X2, ok=needs_commit), *events, RunEvent("recovery_ends")]
+def liveness_test(*events: RunEvent, down: tuple[int, ...] = (), needs_commit: bool = True) -> list[RunEvent]:
+    return [RunEvent("recover", servers=down, command=X2, ok=needs_commit), *events, RunEvent("liveness_test_ends")]
 
 
 def all_apply(*servers: int) -> list[RunEvent]:
@@ -36,10 +36,10 @@ LEGAL = {
     "a snapshot, twice": [*all_apply(1), restores(0, 2), restores(0, 2), applies(0, 3, X3)],
     "an empty snapshot": [restores(0, 0), restores(0, -1, 0)],
     "a majority of disks": [applies(0, 1, X1, servers=(0, 2))],
-    "a recovery": recovery(*all_apply(0, 1, 2)),
-    "a recovery by a snapshot": recovery(*all_apply(0, 1), restores(2, 2)),
-    "a recovery of a majority": recovery(*all_apply(0, 1), down=(2,)),
-    "a recovery without writes": recovery(leads(1, 1), needs_commit=False),
+    "a liveness test": liveness_test(*all_apply(0, 1, 2)),
+    "a liveness test by a snapshot": liveness_test(*all_apply(0, 1), restores(2, 2)),
+    "a liveness test of a majority": liveness_test(*all_apply(0, 1), down=(2,)),
+    "a liveness test without writes": liveness_test(leads(1, 1), needs_commit=False),
 }
 
 VIOLATED = {
@@ -57,11 +57,11 @@ VIOLATED = {
     "the data of another snapshot": ([restores(0, 2, 1)], "Snapshots Match Their Entries", ""),
     "a minority of disks": ([applies(0, 1, X1, servers=(0,))], "Acknowledged Writes Are Never Lost", ""),
     "restless leaders": ([RunEvent("watch"), leads(0, 1), leads(1, 2), leads(0, 3)], "No Disruptive Election", ""),
-    "a cluster that does nothing": (recovery(), LIVENESS, "no leader"),
-    "a leader that is down": (recovery(leads(2, 1), down=(2,), needs_commit=False), "Availability", "no leader"),
-    "only old commands": (recovery(leads(0, 1), *(applies(s, 1, X1) for s in range(3))), LIVENESS, "no commit"),
-    "a follower that lags": (recovery(*all_apply(0, 1)), LIVENESS, "a server stays behind"),
-    "a held mutex": (recovery(leads(0, 1), LOCKED), LIVENESS, "a deadlock"),
+    "a cluster that does nothing": (liveness_test(), LIVENESS, "no leader"),
+    "a leader that is down": (liveness_test(leads(2, 1), down=(2,), needs_commit=False), "Availability", "no leader"),
+    "only old commands": (liveness_test(leads(0, 1), *(applies(s, 1, X1) for s in range(3))), LIVENESS, "no commit"),
+    "a follower that lags": (liveness_test(*all_apply(0, 1)), LIVENESS, "a server stays behind"),
+    "a held mutex": (liveness_test(leads(0, 1), LOCKED), LIVENESS, "a deadlock"),
 }
 
 

@@ -6,16 +6,16 @@ import msgspec
 import pytest
 
 from raftproof.common.errors import FormatError
-from raftproof.judging.threads.generator import INGREDIENTS, RANDOM_ROUNDS, SCRIPTS, Ingredient, schedule_for
+from raftproof.judging.threads.generator import FAULT_KINDS, RANDOM_FAULTS, SCRIPTS, FaultKind, schedule_for
 from raftproof.judging.threads.reproductions import FORMAT, SavedRun, read_saved_run
 from raftproof.judging.threads.schedules import ScheduleStep
 
 SEEDS = range(150)
 
 
-def ingredients_of(step: ScheduleStep) -> set[Ingredient]:
+def fault_kinds_of(step: ScheduleStep) -> set[FaultKind]:
     rates = step.rates
-    has: dict[Ingredient, object] = {
+    has: dict[FaultKind, object] = {
         "writes": step.do == "write" or (step.do == "recover" and step.count),
         "crashes": step.do == "crash" or rates.crash,
         "snapshots": rates.snapshot,
@@ -27,24 +27,24 @@ def ingredients_of(step: ScheduleStep) -> set[Ingredient]:
     return {name for name in has if has[name]}
 
 
-@pytest.mark.parametrize("omitted", INGREDIENTS)
-def test_schedules_have_exactly_the_allowed_ingredients(omitted: Ingredient) -> None:
-    allowed = set(INGREDIENTS) - {omitted}
+@pytest.mark.parametrize("omitted", FAULT_KINDS)
+def test_schedules_have_exactly_the_allowed_fault_kinds(omitted: FaultKind) -> None:
+    allowed = set(FAULT_KINDS) - {omitted}
     steps = [step for seed in SEEDS for step in schedule_for(seed, allowed).schedule.steps]
-    assert set().union(*map(ingredients_of, steps)) == allowed
+    assert set().union(*map(fault_kinds_of, steps)) == allowed
 
 
 @pytest.mark.parametrize("servers", [None, 2, 9])
-def test_every_schedule_can_be_saved_and_ends_with_a_recovery_of_all(servers: int | None, tmp_path: Path) -> None:
+def test_every_schedule_can_be_saved_and_ends_with_a_liveness_test_of_all(servers: int | None, tmp_path: Path) -> None:
     for seed in SEEDS[:40]:
-        schedule = schedule_for(seed, INGREDIENTS, servers).schedule
+        schedule = schedule_for(seed, FAULT_KINDS, servers).schedule
         assert (schedule.steps[-1].do, schedule.steps[-1].servers) == ("recover", ())
         (tmp_path / "saved").write_bytes(msgspec.json.encode(SavedRun(FORMAT, "", "", schedule)))
-        assert read_saved_run(tmp_path / "saved").schedule == schedule_for(seed, INGREDIENTS, servers).schedule
+        assert read_saved_run(tmp_path / "saved").schedule == schedule_for(seed, FAULT_KINDS, servers).schedule
 
 
 def test_every_part_occurs() -> None:
-    assert {schedule_for(seed, INGREDIENTS).part for seed in SEEDS} == {RANDOM_ROUNDS, *(each.name for each in SCRIPTS)}
+    assert {schedule_for(seed, FAULT_KINDS).part for seed in SEEDS} == {RANDOM_FAULTS, *(each.name for each in SCRIPTS)}
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 import pytest
 
 from raftproof.judging.threads.events import RecordedMessage, RecordedState, RunEvent
-from raftproof.judging.threads.server_steps import MomentBuilder
+from raftproof.judging.threads.server_steps import ServerStepBuilder
 
 ELECTION = [
     RunEvent("start"),
@@ -18,12 +18,12 @@ ELECTION = [
 @pytest.mark.parametrize(("age", "role"), [(150, "leader"), (50, "follower")])
 def test_a_leader_steps_down_only_if_it_was_asked_after_its_election(age: int, role: str) -> None:
     answer = RunEvent("leadership", time=300, age=age, term=1)
-    assert MomentBuilder([*ELECTION, answer], 2).views[0].role == role
+    assert ServerStepBuilder([*ELECTION, answer], 2).views[0].role == role
 
 
 def test_a_late_answer_does_not_lower_the_term() -> None:
     answer = RunEvent("leadership", time=300, age=250, term=0)
-    assert MomentBuilder([RunEvent("unreadable"), *ELECTION, answer], 2).views[0].term == 1
+    assert ServerStepBuilder([RunEvent("unreadable"), *ELECTION, answer], 2).views[0].term == 1
 
 
 def test_a_reply_shows_the_term_of_a_server_whose_state_is_unreadable() -> None:
@@ -32,5 +32,5 @@ def test_a_reply_shows_the_term_of_a_server_whose_state_is_unreadable() -> None:
         RunEvent("deliver", peer=1, call=3),
         RunEvent("reply", peer=1, call=3, message=RecordedMessage("InstallSnapshot", 2)),
     ]
-    view = MomentBuilder([RunEvent("unreadable"), *ELECTION, *snapshot], 2).views[0]
+    view = ServerStepBuilder([RunEvent("unreadable"), *ELECTION, *snapshot], 2).views[0]
     assert (view.role, view.term) == ("follower", 2)

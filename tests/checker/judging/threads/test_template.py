@@ -40,7 +40,7 @@ def test_a_race_between_two_critical_sections_is_found(tmp_path: Path) -> None:
         of=3,
     )[0].main
     assert "a pause" in found.needs
-    assert any("(askForVote)" in each.event.place for each in found.timeline if each.event.fault)
+    assert any("(askForVote)" in each.event.place for each in found.shown_steps if each.event.fault)
 
 
 RACE = "\t\tr.mu.Unlock()\n\t\tr.mu.Lock()\n\t\tr.countVote(votes)\n\t}\n}\n\nfunc (r *Raft) send"

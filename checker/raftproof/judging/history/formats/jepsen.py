@@ -395,7 +395,7 @@ def fields_of(lines: Lines, line: int, item: Any) -> Fields:
 def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -> ClientEvent | None:
     """Return the event in a map, with its :value unchanged. None if it is not from a client."""
     value = fields.get("value")
-    has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
+    has_steps = isinstance(value, tuple) and all(isinstance(step, tuple) for step in value)
     if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
         fields["f"] = "txn"
     if "type" not in fields or "f" not in fields:

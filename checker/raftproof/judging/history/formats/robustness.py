@@ -345,14 +345,14 @@ def range_of(wanted: GoRange, found: GoResult | None) -> tuple[Operation, Any]:
     operation = Operation("range", wanted.start, to_hashable({"end": end, "limit": wanted.limit}))
     if found is None:
         return operation, None
-    records = [{"key": each.key, **each.fields()} for each in found.records or ()]
+    records = [{"key": record.key, **record.fields()} for record in found.records or ()]
     for record in records if wanted.keys_only else ():
         del record["value"]
     return operation, {"count": found.count, "records": records}
 
 
 def is_one_record(key: str, found: GoResult) -> bool:
-    keys = [each.key for each in found.records or ()]
+    keys = [record.key for record in found.records or ()]
     return keys in ([], [key]) and found.count == len(keys)
 
 
@@ -364,10 +364,10 @@ def record_of(key: str, found: GoResult) -> dict[str, Any] | None:
 
 def transaction_of(wanted: GoTransaction, found: GoTransactionResult | None) -> tuple[Operation, Any]:
     compare = [
-        {"key": each.key, "target": "version", "value": each.expected_version}
-        if each.expected_version > 0
-        else {"key": each.key, "target": "mod_revision", "value": each.expected_revision}
-        for each in wanted.conditions or ()
+        {"key": condition.key, "target": "version", "value": condition.expected_version}
+        if condition.expected_version > 0
+        else {"key": condition.key, "target": "mod_revision", "value": condition.expected_revision}
+        for condition in wanted.conditions or ()
     ]
     success, failure = (
         list(map(inner_of, inners or ())) for inners in (wanted.operations_on_success, wanted.operations_on_failure)

@@ -396,13 +396,15 @@ class SingleValueModel(Model):
         value = self.seen(call.operation, call.result)
         if value is UNKNOWN or not self._is_register(calls):
             return False
-        writes = [each for each in calls if each.invoked < call.end and not self.is_read(each.operation, each.result)]
-        certain = [each for each in writes if each.result is not UNKNOWN and each.end < call.invoked]
-        overwritten_at = max((each.invoked for each in certain), default=None)
+        writes = [
+            other for other in calls if other.invoked < call.end and not self.is_read(other.operation, other.result)
+        ]
+        certain = [write for write in writes if write.result is not UNKNOWN and write.end < call.invoked]
+        overwritten_at = max((write.invoked for write in certain), default=None)
         if overwritten_at is None and same(value, self.first):
             return False
-        sources = (each for each in writes if same(value, self._written(each.operation)[0]))
-        return all(overwritten_at is not None and (each.completed or call.end) < overwritten_at for each in sources)
+        sources = (write for write in writes if same(value, self._written(write.operation)[0]))
+        return all(overwritten_at is not None and (source.completed or call.end) < overwritten_at for source in sources)
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
         """Simplify the writes of unknown outcome, so that the search has fewer choices.

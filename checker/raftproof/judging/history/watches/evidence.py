@@ -15,7 +15,7 @@ from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory,
 from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.models.etcd.facts import does_write
 from raftproof.judging.history.models.etcd.messages import FIRST_REVISION, LeasedPut
-from raftproof.judging.history.models.etcd.record_spans import Timelines
+from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution
 from raftproof.judging.history.values import ResultAtRevision, to_hashable
 from raftproof.judging.history.watch_streams import PreviousValue, RecordedWatch, WatchDelivery, WatchEvent
@@ -32,7 +32,7 @@ class WatchEvidence:
     Attributes:
         recorded: The revisions whose writes must be in the history. An aborted test does not record its last writes.
         expiries: A revocation of unknown outcome for each lease whose expiry a watch may have seen.
-        witnesses: The delivery that each witness stands for.
+        implied_reads: The delivery that each witness stands for.
     """
 
     def __init__(self, history: ClientHistory, model: Etcd) -> None:
@@ -53,7 +53,7 @@ class WatchEvidence:
         self.recorded = range(model.initial().revision + 1, last + 1)
         self._unacknowledged = self._find_unacknowledged()
         self.expiries = list(self._find_expiries())
-        self.witnesses = self._create_witnesses()
+        self.implied_reads = self._create_implied_reads()
 
     def _writes_of(self, call: ClientCall) -> list[Any]:
         if call.operation.function not in ("put", "delete", "txn"):
@@ -94,7 +94,7 @@ class WatchEvidence:
                     yield ClientCall(number, EXPIRY, revoke, UNKNOWN, call.invoked, None, call.line)
                     number += 1
 
-    def _create_witnesses(self) -> dict[ClientCall, WatchDelivery]:
+    def _create_implied_reads(self) -> dict[ClientCall, WatchDelivery]:
         facts: dict[tuple[str, str | None, int], WatchDelivery] = {}
         for event, delivery in sorted(self._unacknowledged.items(), key=lambda item: item[1].batch.position):
             if event.revision in self.recorded:
@@ -110,9 +110,9 @@ class WatchEvidence:
         return dict(zip(reads, facts.values(), strict=True))
 
     def calls_until(self, revision: int) -> list[ClientCall]:
-        """Return the operations to search, with the witnesses up to a revision."""
-        witnesses = [call for call, delivery in self.witnesses.items() if delivery.revision <= revision]
-        return sorted([*self._history.calls, *self.expiries, *witnesses], key=lambda call: call.invoked)
+        """Return the operations to search, with the implied_reads up to a revision."""
+        implied_reads = [call for call, delivery in self.implied_reads.items() if delivery.revision <= revision]
+        return sorted([*self._history.calls, *self.expiries, *implied_reads], key=lambda call: call.invoked)
 
     def replay(self, order: Iterable[ClientCall]) -> ChangeLog:
         """Return the changes of one linearization."""
@@ -130,17 +130,17 @@ class WatchEvidence:
 
     def certain_changes(self) -> ChangeLog:
         """Return the changes that acknowledgements, reads and watches show, and that every linearization must make."""
-        timelines = self._model.timelines(self.calls_until(0))
+        record_spans = self._model.record_spans(self.calls_until(0))
         changes = self._watched_changes()
-        for revision in timelines.written_at.keys() - self._acknowledged.keys():
-            for key in sorted(timelines.written_at[revision]):
-                span = next(timelines.spans_from(key, revision))
+        for revision in record_spans.written_at.keys() - self._acknowledged.keys():
+            for key in sorted(record_spans.written_at[revision]):
+                span = next(record_spans.spans_from(key, revision))
                 if span.record and span.record.document:
-                    event = known_event(timelines, revision, key, span.record.document)
+                    event = known_event(record_spans, revision, key, span.record.document)
                     changes[revision, key] = StoreChange(event, span.calls[-1], is_ordered=False)
         for revision, call in self._acknowledged.items():
             for write in self._writes_of(call):
-                event = known_event(timelines, revision, write.key, getattr(write, "document", None))
+                event = known_event(record_spans, revision, write.key, getattr(write, "document", None))
                 changes[revision, write.key] = StoreChange(event, call)
         return ChangeLog(changes.values())
 
@@ -217,9 +217,9 @@ def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[St
         yield StoreChange(WatchEvent(store.revision + 1, key, new.document if new else None, bool(old), previous), call)
 
 
-def known_event(timelines: Timelines, revision: int, key: str, value: str | None) -> WatchEvent:
+def known_event(record_spans: RecordSpans, revision: int, key: str, value: str | None) -> WatchEvent:
     """Return the event of a change, with as much of the previous record as the responses determine."""
-    span = next(timelines.spans_from(key, revision - 1), None)
+    span = next(record_spans.spans_from(key, revision - 1), None)
     if span is None or span.first >= revision:
         return WatchEvent(revision, key, value)
     old = span.record

@@ -54,7 +54,7 @@ class WatchSearch:
         """Return the judgement; None if the operations have no linearization even without the watches."""
         evidence = self._evidence
         calls = evidence.calls_until(self._last_revision)
-        if anomaly := first_anomaly(self._model.timelines(calls)):
+        if anomaly := first_anomaly(self._model.record_spans(calls)):
             return self._explain_anomaly(anomaly)
         if early := evidence.check_real_time():
             return self._reject(self._certain_violation() or early)
@@ -105,13 +105,13 @@ class WatchSearch:
         return self._search(self._evidence.calls_until(last), EtcdGuide(self._model, agrees))
 
     def _explain_anomaly(self, anomaly: Anomaly) -> HistoryJudgement:
-        witnesses = self._evidence.witnesses
-        seen = [call for call in anomaly.calls if call in witnesses]
-        of_operations = first_anomaly(self._model.timelines(self._evidence.calls_until(0)))
+        implied_reads = self._evidence.implied_reads
+        seen = [call for call in anomaly.calls if call in implied_reads]
+        of_operations = first_anomaly(self._model.record_spans(self._evidence.calls_until(0)))
         if of_operations or not seen:
             return self._with_anomaly(of_operations or anomaly)
-        delivery = witnesses[seen[-1]]
-        others = tuple(witnesses.get(call, call) for call in anomaly.calls if call is not seen[-1])
+        delivery = implied_reads[seen[-1]]
+        others = tuple(implied_reads.get(call, call) for call in anomaly.calls if call is not seen[-1])
         unwritten = WatchViolation("written", anomaly.reason, delivery.revision, delivery, others)
         return self._reject(self._certain_violation() or self._evidence.check_real_time() or unwritten)
 
@@ -134,7 +134,7 @@ class WatchSearch:
             return self._reject(violation)
         blocked: Any = failed.blocked
         reason = "no order of the operations that is consistent with real time explains this result and the watches"
-        if delivery := self._evidence.witnesses.get(blocked):
+        if delivery := self._evidence.implied_reads.get(blocked):
             return self._reject(WatchViolation("written", reason, delivery.revision, delivery))
         return self._with_anomaly(Anomaly("contradicts-watches", reason, (blocked,)))
 

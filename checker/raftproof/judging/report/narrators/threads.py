@@ -1,4 +1,4 @@
-"""Narrates the timeline of a threaded Raft: the steps, as in any other trace, and the injected faults."""
+"""Narrates a run of a threaded Raft: the steps, as in any other trace, and the injected faults."""
 
 import re
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from raftproof.judging.threads.diagnosis.causes import STATE_MACHINE_RULES
 from raftproof.judging.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
 from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import MILLISECOND, SECOND
-from raftproof.judging.threads.server_steps import ObservedState, ServerMoment, request_of, traced
+from raftproof.judging.threads.server_steps import ObservedState, ServerStep, request_of, traced
 from raftproof.judging.threads.step_selection import OF_THE_NETWORK
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.narration.sentences import add_sentence, entries_text, message_text
@@ -36,14 +36,14 @@ def duration_text(microseconds: int) -> str:
     return f"{microseconds / MILLISECOND:.{1 if microseconds < 10 * MILLISECOND else 0}f} ms"
 
 
-def is_effect_unknown(moment: ServerMoment) -> bool:
+def is_effect_unknown(step: ServerStep) -> bool:
     """Return whether the usual sentence would rest on a guess: a term or a vote that could not be decoded or seen."""
-    request = moment.message
+    request = step.message
     if isinstance(request, trace.Other):
-        return request.term == 0 < moment.before.term
-    if not isinstance(request, trace.RequestVote | trace.PreVote) or request.term < moment.before.term:
+        return request.term == 0 < step.before.term
+    if not isinstance(request, trace.RequestVote | trace.PreVote) or request.term < step.before.term:
         return False
-    return not any(isinstance(sent, trace.RequestVoteResponse | trace.PreVoteResponse) for sent in moment.sends)
+    return not any(isinstance(sent, trace.RequestVoteResponse | trace.PreVoteResponse) for sent in step.sends)
 
 
 def holds_entries(view: ObservedState, request: trace.AppendEntries) -> bool:
@@ -68,7 +68,7 @@ def network_text(event: RunEvent) -> str:
     return f"{names} {'is' if is_one else 'are'} cut off from the others" if names else "All links work"
 
 
-class TimelineNarrator:
+class ThreadsNarrator:
     """Builds the `narration` of a reproduction. A change of the network becomes the heading of the next step."""
 
     def __init__(self, found: RunReproduction) -> None:
@@ -76,85 +76,85 @@ class TimelineNarrator:
         self._events = found.events
         self._calls = {event.call: event for event in found.events if event.kind == "call"}
         self._replies = {event.call: event for event in found.events if event.kind == "reply"}
-        self._told: list[ServerMoment] = []
+        self._told: list[ServerStep] = []
         self._is_about_sends = found.symptom.rule in STATE_MACHINE_RULES
         self.numbers: dict[int, int] = {}
-        """The number of each step, by the number of its moment in the timeline."""
+        """The number of each step in the narration, by its number in `shown_steps`."""
         servers = found.schedule.servers
         self.narration = Narration("", list(map(server_name, range(servers))), [NEW_SERVER] * servers)
         heading = ""
-        for number, moment in enumerate(found.timeline, 1):
-            if moment.event.kind in OF_THE_NETWORK:
-                heading = network_text(moment.event)
+        for number, step in enumerate(found.shown_steps, 1):
+            if step.event.kind in OF_THE_NETWORK:
+                heading = network_text(step.event)
             else:
-                self._add(moment, heading)
+                self._add(step, heading)
                 self.numbers[number] = len(self._told)
                 heading = ""
         self._add_faults()
 
-    def _add(self, moment: ServerMoment, heading: str) -> None:
-        told = NarratedStep(moment.server, "input", "", "", shown_state(moment.after), heading=heading)
-        if moment.input:
-            self._describe_step(told, moment)
+    def _add(self, step: ServerStep, heading: str) -> None:
+        told = NarratedStep(step.server, "input", "", "", shown_state(step.after), heading=heading)
+        if step.input:
+            self._describe_step(told, step)
         else:
-            self._describe_event(told, moment)
-        if moment.repeats or isinstance(moment.message, trace.Other):
-            told.text += self._call_details(moment)
-        if moment.repeats:
+            self._describe_event(told, step)
+        if step.repeats or isinstance(step.message, trace.Other):
+            told.text += self._call_details(step)
+        if step.repeats:
             told.repeats = True
             if not any(step.repeats for step in self.narration.steps):
                 told.heading = "At the end, calls like these repeat"
-        elif moment.event.kind == "waiter" and not any(each.event.kind == "waiter" for each in self._told):
+        elif step.event.kind == "waiter" and not any(each.event.kind == "waiter" for each in self._told):
             told.heading = "At the end, these goroutines wait"
         self.narration.steps.append(told)
-        self._told.append(moment)
+        self._told.append(step)
 
-    def _call_details(self, moment: ServerMoment) -> str:
+    def _call_details(self, step: ServerStep) -> str:
         """Return a message in the program's own fields. If it repeats, add the line of the call or of the reply."""
-        call, reply = self._calls[moment.call], self._replies.get(moment.call)
-        if reply and moment.event.kind == "return":
+        call, reply = self._calls[step.call], self._replies.get(step.call)
+        if reply and step.event.kind == "return":
             fields, line = reply.text, call.place and f"; the call is at {call.place}"
         else:
             fields, line = call.text, f"; it replies after {reply.place}" if reply and reply.place else ""
-        return f": {compact(fields)}{line if moment.repeats else ''}"
+        return f": {compact(fields)}{line if step.repeats else ''}"
 
-    def _describe_step(self, told: NarratedStep, moment: ServerMoment) -> None:
-        before, after = moment.before, moment.after
-        told.text = input_text(moment, self._found.is_readable)
+    def _describe_step(self, told: NarratedStep, step: ServerStep) -> None:
+        before, after = step.before, step.after
+        told.text = input_text(step, self._found.is_readable)
         # A follower's commit index is not its state machine here, so its sentence must not say "applies".
         has_led = after.role == "leader" or (before.role, before.term) == ("leader", after.term)
         learns = after.commit > before.commit and not has_led
-        if learns or (moment.input == "propose" and moment.count > 1):
+        if learns or (step.input == "propose" and step.count > 1):
             before = before._replace(commit=after.commit)
         if before.role == "candidate" and after.role == "follower":  # its lost election is not shown
             before = before._replace(role="follower")
         # A picture has room only for the end of a log, but the sentence must be true of the whole log.
         told.state = shown_state(after, is_complete=True)
         known = shown_state(before, is_complete=True)
-        add_sentence(told, known, moment.as_step())
+        add_sentence(told, known, step.as_trace_step())
         told.state = shown_state(after)
-        is_ignored = isinstance(moment.message, trace.AppendEntries) and not holds_entries(after, moment.message)
-        if is_ignored or moment.event.kind == "return":
+        is_ignored = isinstance(step.message, trace.AppendEntries) and not holds_entries(after, step.message)
+        if is_ignored or step.event.kind == "return":
             told.text = told.text.replace("stores", "gets", 1)
         if not self._found.is_readable:  # then the log contains only the applied commands
             told.text = re.sub(r": it lacks entry \d+ of term \d+", "", told.text)
-        if moment.message:
+        if step.message:
             told.kind = "receive"
-            told.message = self._add_message(moment.message, moment.sent_at)
-            if moment.count > 1 and isinstance(moment.message, trace.AppendEntries):
-                told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
-            elif is_effect_unknown(moment):
-                told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"
-        if learns and moment.input != "start" and moment.count == 1:
+            told.message = self._add_message(step.message, step.sent_at)
+            if step.count > 1 and isinstance(step.message, trace.AppendEntries):
+                told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {step.message.sender}"
+            elif is_effect_unknown(step):
+                told.text = f"gets {message_text(step.message)} from {step.message.sender}"
+        if learns and step.input != "start" and step.count == 1:
             told.text += f"; its commit index is {after.commit}"
-        told.text += self._lateness(moment)
+        told.text += self._lateness(step)
 
-    def _lateness(self, moment: ServerMoment) -> str:
-        if not moment.message:
+    def _lateness(self, step: ServerStep) -> str:
+        if not step.message:
             return ""
-        leg = "reply" if moment.event.kind == "return" else "request"
-        delays = [e for e in self._events if e.call == moment.call and e.fault and e.fault.at == leg]
-        return f" ({duration_text(moment.event.time - delays[0].time)} late)" if delays else ""
+        leg = "reply" if step.event.kind == "return" else "request"
+        delays = [e for e in self._events if e.call == step.call and e.fault and e.fault.at == leg]
+        return f" ({duration_text(step.event.time - delays[0].time)} late)" if delays else ""
 
     def _add_message(self, message: trace.Message, sent_at: int) -> int:
         """Let its arrow begin at the last shown step of the sender before it."""
@@ -165,8 +165,8 @@ class TimelineNarrator:
         )
         return len(self.narration.messages) - 1
 
-    def _describe_event(self, told: NarratedStep, moment: ServerMoment) -> None:
-        event = moment.event
+    def _describe_event(self, told: NarratedStep, step: ServerStep) -> None:
+        event = step.event
         told.is_key = event.kind in ("crash", "fault", "failure") or (event.kind == "waiter" and event.ok)
         if event.fault and event.fault.kind == "lose":
             call = self._calls[event.call]
@@ -175,13 +175,13 @@ class TimelineNarrator:
             if event.fault.at == "reply":
                 told.text = f"never gets {request.to}'s reply to {message_text(request)}"
         else:
-            told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
-        if event.sender and moment.position in self._found.found.witnesses and self._is_about_sends:
+            told.text = event_text(event) + f", after {counted(step.count - 1, 'other')}" * (step.count > 1)
+        if event.sender and step.position in self._found.found.positions and self._is_about_sends:
             told.text += f" at {event.place}"
         if event.kind == "resume":
             pauses = [
                 e
-                for e in self._events[: moment.position]
+                for e in self._events[: step.position]
                 if e.fault and (e.server, e.place) == (event.server, event.place)
             ]
             told.text += f", after {duration_text(event.time - pauses[-1].time)}"
@@ -202,17 +202,17 @@ class TimelineNarrator:
             add_violation(narration, found.symptom.rule, found.found.reason)
 
 
-def input_text(moment: ServerMoment, is_readable: bool) -> str:
+def input_text(step: ServerStep, is_readable: bool) -> str:
     """Describe a step without a message. `add_sentence` adds elections and commits."""
-    before, after = moment.before, moment.after
-    if moment.input == "start":
+    before, after = step.before, step.after
+    if step.input == "start":
         has = f" in term {after.term}, with {counted(len(after.log), 'entry', 'entries')}"
         return f"restarts{has if is_readable else ''}"
-    if moment.input == "propose":
+    if step.input == "propose":
         commands = [command_name(entry.command) for entry in after.log[len(before.log) :]]
         added = listed(commands) if len(commands) <= 3 else f"{len(commands)} commands"
         # Roles are inferred, and a server that has voted for itself may lead without having shown it yet.
-        although = ", although it is a follower" if after.role == "follower" and after.vote != moment.server else ""
+        although = ", although it is a follower" if after.role == "follower" and after.vote != step.server else ""
         return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}{although}"
     if after.log != before.log:
         return f"changes its log, which now ends at index {len(after.log)}"
@@ -224,7 +224,7 @@ def input_text(moment: ServerMoment, is_readable: bool) -> str:
         return f"lowers its commit index from {before.commit} to {after.commit}"
     if after.vote == NOBODY != before.vote:
         return f"forgets its vote for {server_name(before.vote)}"
-    sent = [f"sends {message_text(each)} of term {each.term} to {each.to}" for each in moment.sends]
+    sent = [f"sends {message_text(each)} of term {each.term} to {each.to}" for each in step.sends]
     return "" if after.commit > before.commit and after.role == "leader" else next(iter(sent), "changes its state")
 
 
@@ -268,7 +268,7 @@ def log_text(event: RunEvent) -> str:
     name, peer = server_name(event.server), server_name(event.peer)
     if event.kind in OF_THE_NETWORK:
         return network_text(event)
-    if event.kind in ("library", "step", "watch", "end", "recovery_ends", "unreadable", "saved"):
+    if event.kind in ("library", "step", "watch", "end", "liveness_test_ends", "unreadable", "saved"):
         return ""
     if event.state:
         state = event.state

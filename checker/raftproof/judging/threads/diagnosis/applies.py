@@ -4,56 +4,54 @@ from collections.abc import Iterator, Sequence
 
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import RunEvent, server_name
-from raftproof.judging.threads.server_steps import ServerMoment, is_snapshot
+from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
 from raftproof.oracle import steps as trace
 
 DELIVERIES = ("apply", "restore")
 
 
-def since_start(run: RunEvidence) -> list[ServerMoment]:
-    """Return the moments of the violating server from its last start, without the violation itself."""
-    history = run.history(run.witnesses[-1].server)[:-1]
-    return history[max(number for number, moment in enumerate(history) if moment.input == "start") :]
+def since_start(run: RunEvidence) -> list[ServerStep]:
+    """Return the steps of the violating server from its last start, without the violation itself."""
+    history = run.history(run.violating_steps[-1].server)[:-1]
+    return history[max(number for number, step in enumerate(history) if step.input == "start") :]
 
 
-def applied_index(moments: Sequence[ServerMoment]) -> int:
-    return max((moment.event.index for moment in moments if moment.event.kind in DELIVERIES), default=0)
+def applied_index(steps: Sequence[ServerStep]) -> int:
+    return max((step.event.index for step in steps if step.event.kind in DELIVERIES), default=0)
 
 
-def snapshot_requests(moments: Sequence[ServerMoment], index: int) -> list[ServerMoment]:
-    """Return the moments that handle an InstallSnapshot up to an index, or up to an unknown index."""
-    return [
-        moment for moment in moments if is_snapshot(moment.message) and getattr(moment.message, "index", index) == index
-    ]
+def snapshot_requests(steps: Sequence[ServerStep], index: int) -> list[ServerStep]:
+    """Return the steps that handle an InstallSnapshot up to an index, or up to an unknown index."""
+    return [step for step in steps if is_snapshot(step.message) and getattr(step.message, "index", index) == index]
 
 
-def undelivered_requests(moments: Sequence[ServerMoment], index: int) -> list[ServerMoment]:
+def undelivered_requests(steps: Sequence[ServerStep], index: int) -> list[ServerStep]:
     """Return the `snapshot_requests` that cannot be matched with a delivery of that snapshot to the state machine.
 
     A request whose snapshot was delivered in time is not to blame when the same snapshot is delivered again.
     """
-    requests = snapshot_requests(moments, index)
-    undelivered: list[ServerMoment] = []
-    for moment in moments:
-        if moment in requests:
-            undelivered.append(moment)
-        if undelivered and moment.event.kind == "restore" and moment.event.index == index:
+    requests = snapshot_requests(steps, index)
+    undelivered: list[ServerStep] = []
+    for step in steps:
+        if step in requests:
+            undelivered.append(step)
+        if undelivered and step.event.kind == "restore" and step.event.index == index:
             undelivered.remove(probably_accepted(undelivered)[0])
     return undelivered
 
 
-def probably_accepted(requests: Sequence[ServerMoment]) -> Sequence[ServerMoment]:
+def probably_accepted(requests: Sequence[ServerStep]) -> Sequence[ServerStep]:
     """Return the snapshot requests that changed the log, or all requests if no change was observed."""
     return [request for request in requests if request.before.offset != request.after.offset] or requests
 
 
 def explain_order(run: RunEvidence) -> Iterator[RunCause]:
-    is_gap = run.witnesses[-1].event.index > applied_index(since_start(run))
+    is_gap = run.violating_steps[-1].event.index > applied_index(since_start(run))
     return explain_gap(run) if is_gap else explain_repetition(run)
 
 
 def explain_old_snapshot(run: RunEvidence) -> Iterator[RunCause]:
-    previous, last = run.witnesses
+    previous, last = run.violating_steps
     requests = undelivered_requests(since_start(run), last.event.index)
     yield from stale_install(run, requests, last.event.index)
     yield from race(last, previous.event)
@@ -66,7 +64,7 @@ def explain_old_snapshot(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def explain_repetition(run: RunEvidence) -> Iterator[RunCause]:
-    (previous, last), life = run.witnesses, since_start(run)
+    (previous, last), life = run.violating_steps, since_start(run)
     index = last.event.index
     is_covered = previous.event.kind == "restore"
     if is_covered and previous.event.time == life[0].event.time:
@@ -85,16 +83,14 @@ def explain_repetition(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def explain_gap(run: RunEvidence) -> Iterator[RunCause]:
-    last, life = run.witnesses[-1], since_start(run)
+    last, life = run.violating_steps[-1], since_start(run)
     start, applied, skipped = life[0], applied_index(life), last.event.index - 1
     earlier = run.history(last.server, last=start.position - 1)
     for request in snapshot_requests(life, skipped)[:1] if start.after.offset < skipped else ():
         reason = f"it accepts this snapshot, but sends entry {skipped + 1} to the state machine first"
         yield RunCause(request, "entries-overtake-snapshot", reason)
-    had_snapshot = any(
-        moment.event.kind in ("snapshot", "restore") and moment.event.index == skipped for moment in earlier
-    )
-    is_first = not any(moment.event.kind == "apply" for moment in life)
+    had_snapshot = any(step.event.kind in ("snapshot", "restore") and step.event.index == skipped for step in earlier)
+    is_first = not any(step.event.kind == "apply" for step in life)
     # The start of the log is not always readable, but a gap that ends exactly at an earlier snapshot reveals it.
     offset = skipped if had_snapshot and is_first else start.after.offset
     if offset > applied:
@@ -108,7 +104,7 @@ def explain_gap(run: RunEvidence) -> Iterator[RunCause]:
             break
         if event.server == last.server and event.kind in DELIVERIES and applied < event.index <= skipped:
             yield from race(last, event)
-    here = [moment.event for moment in life if moment.place == last.place]
+    here = [step.event for step in life if step.place == last.place]
     if sum(event.kind == "fault" for event in here) > sum(event.kind == "resume" for event in here):
         yield RunCause(last, "unordered-applies", "this goroutine overtakes another that is paused at the same send")
     if applied_index(earlier) >= skipped and is_first:
@@ -117,7 +113,7 @@ def explain_gap(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def explain_snapshot_data(run: RunEvidence) -> Iterator[RunCause]:
-    last = run.witnesses[-1]
+    last = run.violating_steps[-1]
     for request in snapshot_requests(since_start(run), last.event.index)[::-1]:
         call = run.request(request.call)
         if isinstance(request.message, trace.InstallSnapshot) and call.message and call.message.content is not None:
@@ -146,7 +142,7 @@ def log_behind_snapshot(run: RunEvidence) -> Iterator[RunCause]:
         yield RunCause(start, "snapshot-saved-without-log", reason)
 
 
-def stale_install(run: RunEvidence, requests: Sequence[ServerMoment], index: int) -> Iterator[RunCause]:
+def stale_install(run: RunEvidence, requests: Sequence[ServerStep], index: int) -> Iterator[RunCause]:
     """Blame one of the requests for a snapshot up to an index, if the state machine was already beyond that index."""
     life = since_start(run)
     # A server that ignores a duplicate is right, so a request that has changed the state is the better suspect.
@@ -156,13 +152,13 @@ def stale_install(run: RunEvidence, requests: Sequence[ServerMoment], index: int
             yield RunCause(request, "install-stale-snapshot", reason)
 
 
-def race(moment: ServerMoment, other: RunEvent) -> Iterator[RunCause]:
+def race(step: ServerStep, other: RunEvent) -> Iterator[RunCause]:
     """Blame two sends to the state machine if different goroutines make them, and not both hold a lock."""
-    event = moment.event
+    event = step.event
     if event.sender and other.sender not in (0, event.sender) and not (event.ok and other.ok):
         what = f"{'entry' if other.kind == 'apply' else 'the snapshot up to entry'} {other.index}"
         reason = f"another goroutine sends {what} at {other.place}, and no lock orders the two sends"
-        yield RunCause(moment, "unordered-applies", reason)
+        yield RunCause(step, "unordered-applies", reason)
 
 
 def dropped_snapshot(run: RunEvidence, server: int) -> Iterator[RunCause]:

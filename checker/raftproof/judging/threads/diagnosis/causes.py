@@ -9,14 +9,14 @@ from raftspec import properties
 
 Diagnosis = Callable[[RunEvidence], Iterator[RunCause]]
 
-STATE_MACHINE_RULES: dict[str, list[Diagnosis]] = {
+STATE_MACHINE_DIAGNOSES: dict[str, list[Diagnosis]] = {
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name: [applies.explain_order],
     properties.SNAPSHOTS_ONLY_ADVANCE.name: [applies.explain_old_snapshot],
     properties.SNAPSHOTS_MATCH_THEIR_ENTRIES.name: [applies.explain_snapshot_data],
 }
 
 DIAGNOSES: dict[str, list[Diagnosis]] = {
-    **STATE_MACHINE_RULES,
+    **STATE_MACHINE_DIAGNOSES,
     properties.ONE_VOTE_PER_TERM.name: [elections.explain_votes, relevant_deviations],
     properties.ELECTION_SAFETY.name: [elections.explain_leaders, elections.explain_votes, relevant_deviations],
     properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name: [commits.explain_commit, relevant_deviations],

@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from raftproof.common.wording import listed
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import RunEvent, command_name, server_name
-from raftproof.judging.threads.server_steps import ServerMoment, is_snapshot
+from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
 from raftproof.oracle import steps as trace
 
 
 def explain_index(run: RunEvidence) -> Iterator[RunCause]:
     """Blame a leader that returns another index for a command than the one at which it has appended the command."""
-    for witness in run.witnesses:
-        event = witness.event
+    for violating in run.violating_steps:
+        event = violating.event
         for step in run.history(event.server) if event.kind == "promise" else ():
             commands = [entry.command for entry in step.after.log]
             is_appended = step.input == "propose" and event.command in commands[len(step.before.log) :]
@@ -20,14 +20,14 @@ def explain_index(run: RunEvidence) -> Iterator[RunCause]:
                 reason = (
                     f"it has appended {command_name(event.command)} as entry {index}, but returns a different index"
                 )
-                yield RunCause(witness, "return-another-index", reason)
+                yield RunCause(violating, "return-another-index", reason)
 
 
 def explain_append(run: RunEvidence) -> Iterator[RunCause]:
     """Blame a server that appends one of the violation's commands when it is no longer the leader."""
-    commands = {witness.event.command for witness in run.witnesses}
-    won = {(step.server, step.after.term) for step in run.moments if step.after.role == "leader"}
-    for step in run.moments:
+    commands = {violating.event.command for violating in run.violating_steps}
+    won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
+    for step in run.steps:
         for entry in step.after.log[len(step.before.log) :] if step.input == "propose" else ():
             if entry.command in commands and (step.server, step.after.term) not in won:
                 reason = f"it appends {command_name(entry.command)} in term {step.after.term}, which it does not lead"
@@ -36,28 +36,28 @@ def explain_append(run: RunEvidence) -> Iterator[RunCause]:
 
 def explain_command(run: RunEvidence) -> Iterator[RunCause]:
     """Blame a server that applies a command that its log has never contained at that index."""
-    for witness in run.witnesses:
-        event = witness.event
-        held = {step.after.command_at(event.index) for step in run.history(event.server, last=witness.position)}
-        own = witness.after.command_at(event.index)
+    for violating in run.violating_steps:
+        event = violating.event
+        held = {step.after.command_at(event.index) for step in run.history(event.server, last=violating.position)}
+        own = violating.after.command_at(event.index)
         if run.is_readable and event.kind == "apply" and own and event.command not in held:
-            where = "snapshot already covers that index" if event.index <= witness.after.offset else "log"
-            contents = f" has {command_name(own)} there" if event.index > witness.after.offset else ""
+            where = "snapshot already covers that index" if event.index <= violating.after.offset else "log"
+            contents = f" has {command_name(own)} there" if event.index > violating.after.offset else ""
             reason = f"it applies {command_name(event.command)} at index {event.index}, but its {where}{contents}"
-            yield RunCause(witness, "apply-another-entry", reason)
+            yield RunCause(violating, "apply-another-entry", reason)
 
 
 def explain_commit(run: RunEvidence) -> Iterator[RunCause]:
     """Find the step that first committed an applied entry, and check each acknowledgement that the step relied on."""
-    for witness in run.witnesses:
-        entry = witness.event
+    for violating in run.violating_steps:
+        entry = violating.event
         commits = (
-            moment
-            for moment in run.moments
-            if moment.after.commit >= entry.index > moment.after.offset
-            and moment.after.command_at(entry.index) == entry.command
+            step
+            for step in run.steps
+            if step.after.commit >= entry.index > step.after.offset
+            and step.after.command_at(entry.index) == entry.command
         )
-        commit = next(commits, witness)
+        commit = next(commits, violating)
         if commit.after.role == "leader":
             yield from check_quorum(run, commit, entry)
         elif run.is_readable and commit.message and commit.before.role != "leader" and commit.event.kind != "return":
@@ -65,18 +65,18 @@ def explain_commit(run: RunEvidence) -> Iterator[RunCause]:
             yield RunCause(commit, "HandleAppendEntries.commit-index", reason)
 
 
-def check_quorum(run: RunEvidence, commit: ServerMoment, entry: RunEvent) -> Iterator[RunCause]:
+def check_quorum(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
     term = commit.after.term
-    if not any(isinstance(moment.message, trace.AppendEntriesResponse) for moment in run.moments):
+    if not any(isinstance(step.message, trace.AppendEntriesResponse) for step in run.steps):
         yield from check_copies(run, commit, entry)
         return
     replies = [step for step in run.history(commit.server, last=commit.position) if step.event.kind == "return"]
     calls = {step.call for step in replies if acknowledges(step.message, term, entry.index)}
-    handlers = {step.server: step for step in run.moments[::-1] if step.call in calls and step.server != commit.server}
+    handlers = {step.server: step for step in run.steps[::-1] if step.call in calls and step.server != commit.server}
     if run.is_majority(1 + len(handlers)):
         for handler in [*handlers.values(), commit]:
             yield from broken_promise(run, handler, entry)
-    elif any(is_undecoded(moment.message) for moment in run.moments):
+    elif any(is_undecoded(step.message) for step in run.steps):
         yield from check_copies(run, commit, entry)
     else:
         names = f"only {listed(sorted(map(server_name, handlers)))}" if handlers else "no follower"
@@ -87,9 +87,9 @@ def check_quorum(run: RunEvidence, commit: ServerMoment, entry: RunEvent) -> Ite
         yield RunCause(commit, "commit-without-a-quorum", reason)
 
 
-def check_copies(run: RunEvidence, commit: ServerMoment, entry: RunEvent) -> Iterator[RunCause]:
+def check_copies(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
     """Count the logs that have contained an entry, for a library whose acknowledgements cannot be decoded."""
-    holders = {step.server: step for step in run.moments[::-1] if step.after.command_at(entry.index) == entry.command}
+    holders = {step.server: step for step in run.steps[::-1] if step.after.command_at(entry.index) == entry.command}
     if not run.is_readable:
         return
     if run.is_majority(len(holders)):
@@ -116,7 +116,7 @@ def entry_text(entry: RunEvent) -> str:
     return f"entry {entry.index} ({command_name(entry.command)})"
 
 
-def broken_promise(run: RunEvidence, promise: ServerMoment, entry: RunEvent) -> Iterator[RunCause]:
+def broken_promise(run: RunEvidence, promise: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
     """Blame a server that counts for the majority of an entry, but has not stored, kept or saved the entry."""
     text = entry_text(entry)
     if run.is_readable and promise.after.command_at(entry.index) != entry.command:
@@ -135,7 +135,7 @@ def broken_promise(run: RunEvidence, promise: ServerMoment, entry: RunEvent) -> 
             yield RunCause(promise, "acknowledge-before-the-write", reason)
 
 
-def lost_entry(run: RunEvidence, stored: ServerMoment, entry: RunEvent) -> Iterator[RunCause]:
+def lost_entry(run: RunEvidence, stored: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
     """Blame the step that removes a stored entry, unless a later leader overwrites the entry."""
     later = run.history(stored.server, stored.position)
     loss = next((step for step in later if step.after.command_at(entry.index) != entry.command), None)

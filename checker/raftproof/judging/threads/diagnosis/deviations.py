@@ -9,7 +9,7 @@ from raftproof.judging.findings.proof_layers import LAYER_OF_PROPERTY, ProofLaye
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name
-from raftproof.judging.threads.server_steps import ServerMoment
+from raftproof.judging.threads.server_steps import ServerStep
 from raftproof.judging.trace.validator import TraceValidator
 from raftproof.oracle import steps as trace
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
@@ -42,79 +42,75 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
     """Yield the unsafe deviations on which the violation can depend, the earliest first."""
     layer = LAYER_OF_PROPERTY.get(run.violation.symptom.rule, ProofLayer.COMMITS)
     event = run.events[run.violation.position]
-    won = {(moment.server, moment.after.term) for moment in run.moments if moment.after.role == "leader"}
-    for moment, deviation in unsafe_deviations(run) if run.is_readable else ():
+    won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
+    for step, deviation in unsafe_deviations(run) if run.is_readable else ():
         if run.violation.symptom.kind != "safety":
             is_relevant = True
         elif layer == ProofLayer.ELECTIONS:
-            is_relevant = event.term in (moment.before.term, moment.after.term)
+            is_relevant = event.term in (step.before.term, step.after.term)
         elif deviation.guard.endswith(".term"):
             # A forgotten term does harm if the server then stores the entry in an older term.
-            older = [
-                step for step in run.history(moment.server, moment.position) if step.after.term < moment.before.term
-            ]
-            is_relevant = any(changes_entry(step, event.index) for step in older)
+            older = [later for later in run.history(step.server, step.position) if later.after.term < step.before.term]
+            is_relevant = any(changes_entry(later, event.index) for later in older)
         elif deviation.guard in ABOUT_REQUESTS:
-            receivers = [step for step in run.moments if step.message in moment.sends]
-            is_relevant = any(changes_entry(step, event.index) for step in receivers)
+            receivers = [later for later in run.steps if later.message in step.sends]
+            is_relevant = any(changes_entry(later, event.index) for later in receivers)
         elif deviation.guard in ABOUT_ELECTIONS:
-            is_relevant = (moment.after.vote, moment.after.term) in won or moment.after.role == "leader"
+            is_relevant = (step.after.vote, step.after.term) in won or step.after.role == "leader"
         else:
-            is_relevant = concerns_entry(moment, deviation.guard, event.index)
+            is_relevant = concerns_entry(step, deviation.guard, event.index)
         if is_relevant and layer_of(deviation) <= layer:
-            yield RunCause(moment, deviation.guard, EXPLANATIONS.get(deviation.guard, deviation.first.reason))
+            yield RunCause(step, deviation.guard, EXPLANATIONS.get(deviation.guard, deviation.first.reason))
 
 
-def changes_entry(moment: ServerMoment, index: int) -> bool:
-    return moment.before.command_at(index) != moment.after.command_at(index)
+def changes_entry(step: ServerStep, index: int) -> bool:
+    return step.before.command_at(index) != step.after.command_at(index)
 
 
-def concerns_entry(moment: ServerMoment, guard: str, index: int) -> bool:
+def concerns_entry(step: ServerStep, guard: str, index: int) -> bool:
     """Return whether the faulty part of a step commits, changes or acknowledges the entry at an index."""
-    before, after = moment.before, moment.after
+    before, after = step.before, step.after
     if "vote" in guard.lower():
         return False  # a forgotten vote does harm only through two leaders, which would have ended the run
     if "commit" in guard:
         return before.commit < index <= after.commit
-    is_acknowledged = any(
-        isinstance(sent, trace.AppendEntriesResponse) and sent.index >= index for sent in moment.sends
-    )
+    is_acknowledged = any(isinstance(sent, trace.AppendEntriesResponse) and sent.index >= index for sent in step.sends)
     follows_snapshot = before.offset < after.offset < index <= len(after.log)
-    return is_acknowledged or follows_snapshot or changes_entry(moment, index)
+    return is_acknowledged or follows_snapshot or changes_entry(step, index)
 
 
-def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerMoment, Deviation]]:
+def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]]:
     """Yield the deviations from guards that the proof needs, up to the first state that violates a property."""
     names = tuple(map(server_name, range(run.servers)))
     validator = TraceValidator(trace.TraceHeader(trace.FORMAT, names))
     for name in names:
         validator.step(trace.TraceStep(name, "start", trace.TraceState(0, None, "follower", 0, 0)))
     with suppress(InconclusiveError, MalformedStepError):
-        for moment in (moment for moment in run.moments if moment.input):
-            before, after = moment.before, moment.after
+        for step in (step for step in run.steps if step.input):
+            before, after = step.before, step.after
             is_changed = (
                 before.log != after.log or before.commit != after.commit or after.vote not in (before.vote, NOBODY)
             )
-            is_unknown_request = isinstance(moment.message, trace.Other) and moment.event.kind != "return"
-            if is_changed and (is_unknown_request or (moment.is_guessed and not moment.message)):
+            is_unknown_request = isinstance(step.message, trace.Other) and step.event.kind != "return"
+            if is_changed and (is_unknown_request or (step.is_guessed and not step.message)):
                 return  # from here on, this library is not understood
-            violation = validator.step(without_other_messages(moment))
+            violation = validator.step(without_other_messages(step))
             unsafe = [deviation for deviation in validator.step_deviations if deviation.is_unsafe]
             if violation and not unsafe and violation.rule != run.violation.symptom.rule:
                 unsafe = [Deviation(violation, violation.rule, is_unsafe=True)]
-            if not moment.is_guessed and moment.event.time > 0:  # a new server may start in any term
-                yield from ((moment, deviation) for deviation in unsafe)
+            if not step.is_guessed and step.event.time > 0:  # a new server may start in any term
+                yield from ((step, deviation) for deviation in unsafe)
             if violation:
                 return
 
 
-def without_other_messages(moment: ServerMoment) -> trace.TraceStep:
+def without_other_messages(step: ServerStep) -> trace.TraceStep:
     """Return a step without the messages on which safety does not depend. Their terms still count."""
 
     def matters(message: trace.Message) -> bool:
         return not isinstance(message, (trace.Other, trace.PreVote, trace.PreVoteResponse))
 
-    step = moment.as_step()
-    if step.message and not matters(step.message):
-        step = replace(step, event="other", message=None)
-    return replace(step, sends=tuple(filter(matters, step.sends)))
+    traced = step.as_trace_step()
+    if traced.message and not matters(traced.message):
+        traced = replace(traced, event="other", message=None)
+    return replace(traced, sends=tuple(filter(matters, traced.sends)))

@@ -39,7 +39,7 @@ from raftproof.judging.threads.suite import NOT_REPEATED
 BUDGET = 100_000_000
 """In points of the deterministic runtime."""
 
-MIN_ROUND = 24
+MIN_BATCH_RUNS = 24
 """The least number of runs in a round."""
 
 COURSE_FILES = ("test_test.go", "raft_test.go")
@@ -266,9 +266,9 @@ class CourseSuite:
         end = 2**63 if self.seeds is None else seed + self.seeds
         try:
             while self._done() < 1:
-                seeds = range(seed, min(end, seed - (-MIN_ROUND // len(self.names))))
+                seeds = range(seed, min(end, seed - (-MIN_BATCH_RUNS // len(self.names))))
                 seed = seeds.stop
-                cases = [(name, each) for each in seeds for name in self.names]
+                cases = [(name, next_seed) for next_seed in seeds for name in self.names]
                 for case, run in tasks.completed(partial(repeated_run, self.program), cases, tasks.width, False):
                     self._add(run or CourseRun(*case, doubt="its worker was lost"), progress)
                     if self.deadline is not None and time.monotonic() > self.deadline:
@@ -285,7 +285,7 @@ class CourseSuite:
         return len(self.results) / (self.seeds * len(self.names))
 
     def _add(self, run: CourseRun, progress: Progress) -> None:
-        if run.message and not any(each.test == run.test and each.message for each in self.results):
+        if run.message and not any(earlier.test == run.test and earlier.message for earlier in self.results):
             progress(SuiteProgress(f"{run.test} fails with seed {run.seed}", is_news=True))
         self.results.append(run)
         progress(SuiteProgress(f"{min(self._done(), 1):.0%}: {counted(len(self.results), 'run')}"))

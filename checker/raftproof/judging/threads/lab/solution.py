@@ -80,7 +80,7 @@ class LabFolder:
             environment = {"GO111MODULE": "off", "GOPATH": "/nonexistent"}
         elif self.labrpc == "labrpc":  # until 2018
             environment = {"GO111MODULE": "off", "GOPATH": str(self.path.parent.parent)}
-        elif not any((each / "go.mod").is_file() for each in (self.path, *self.path.parents)):
+        elif not any((folder / "go.mod").is_file() for folder in (self.path, *self.path.parents)):
             overlay.replace(self.path.parent / "go.mod", f"module {self.labrpc.rpartition('/')[0]}\n\ngo 1.21\n")
         return overlay.go(self.path, command, *arguments, environment=environment)
 

@@ -77,7 +77,7 @@ class Alternative(NamedTuple):
         return any(lost.after < number <= lost.until for lost in self.lost)
 
 
-class Version(NamedTuple):
+class DiskVersion(NamedTuple):
     """A possible content of the disk: the alternatives from an event on, up to the next change of durable state."""
 
     number: int
@@ -136,7 +136,7 @@ class EtcdServer(msgspec.Struct):
     """The number of its latest event."""
     restarts: int = 0
 
-    versions: list[Version] = msgspec.field(default_factory=lambda: [Version(0, (INITIAL,))])
+    versions: list[DiskVersion] = msgspec.field(default_factory=lambda: [DiskVersion(0, (INITIAL,))])
     """The possible contents of its disk, the oldest first. The disk is at least as new as the first one."""
     has_forgotten: bool = False
     """Whether old versions were dropped to save memory."""
@@ -170,9 +170,9 @@ class EtcdServer(msgspec.Struct):
         possible = distinct(alternative._replace(pending=None) for alternative in alternatives)
         known = [durable(one.server) for one in latest]
         if all(durable(one.server) in known for one in possible):
-            self.versions[-1] = Version(number, possible)
+            self.versions[-1] = DiskVersion(number, possible)
         else:
-            self.versions.append(Version(self.number, possible))
+            self.versions.append(DiskVersion(self.number, possible))
         if len(self.versions) > MAX_VERSIONS:
             del self.versions[: MAX_VERSIONS // 2]
             self.has_forgotten = True
@@ -224,7 +224,7 @@ class EtcdServer(msgspec.Struct):
         for version in self.versions:
             kept = tuple(one for one in version.alternatives if one.lost in losses)
             if kept:
-                versions.append(Version(version.number, kept))
+                versions.append(DiskVersion(version.number, kept))
         self.versions = versions
 
     def mark_durable(self, number: int) -> None:

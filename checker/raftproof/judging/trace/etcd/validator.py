@@ -35,10 +35,10 @@ from raftproof.judging.trace.etcd.messages import ANSWERED_BY, require_fields, r
 from raftproof.judging.trace.etcd.possible_states import (
     LOADING,
     Alternative,
+    DiskVersion,
     EtcdServer,
     PendingMessage,
     StartPhase,
-    Version,
     apply_to_each,
     distinct,
     require_match,
@@ -247,7 +247,7 @@ class EtcdTraceValidator:
         self._actions.reached.add(event.state.term)
         server = replace(node.alternatives[0].server, current_term=event.state.term)
         node.alternatives = [Alternative(self._configurations.with_snapshot_members(server, event.members))]
-        node.versions = [Version(node.number, tuple(node.alternatives))]
+        node.versions = [DiskVersion(node.number, tuple(node.alternatives))]
         node.phase = StartPhase.RUNNING
         return node.after(event)
 
@@ -282,7 +282,7 @@ class EtcdTraceValidator:
         )
         if event.log > self._snapshots.initial.last:
             self._has_entries_beyond_term |= all(one.server.log.term_at(event.log) > event.state.term for one in found)
-        node.versions = [Version(node.number, tuple(found))]
+        node.versions = [DiskVersion(node.number, tuple(found))]
         return found
 
     def _become_follower(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:

@@ -11,12 +11,12 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
-from raftproof.judging.threads.generator import INGREDIENTS, schedule_for
+from raftproof.judging.threads.generator import FAULT_KINDS, schedule_for
 from raftproof.judging.threads.lab import build_lab, judge_lab
 from raftproof.judging.threads.lab.api import replay_lab
 from raftproof.judging.threads.lab.course_tests import run_course_tests
 from raftproof.judging.threads.reproductions import RunReproduction, detailed_run
-from raftproof.judging.threads.suite import SHORT_TIMELINE
+from raftproof.judging.threads.suite import SHORT_NARRATION
 from raftproof.judging.threads.verdict import ThreadsJudgement
 from tests.checker.judging.threads.lab.bugs import BUGS, LAB, PlantedBug, lab_with
 from tests.support.screens import last_screen, run_on_screen
@@ -53,7 +53,7 @@ def test_100_seeds_give_identical_events_twice(tmp_path: Path) -> None:
     program = build_lab(LAB, tmp_path)
     digests = set()
     for seed in range(100):
-        schedule = schedule_for(seed, INGREDIENTS).schedule
+        schedule = schedule_for(seed, FAULT_KINDS).schedule
         first, second = (detailed_run(program, schedule) for _ in range(2))  # each also equals a run without details
         assert first is not None
         assert first == second
@@ -65,9 +65,9 @@ def discover_bug(folder: Path, bug: PlantedBug, **options: Any) -> RunReproducti
     """Return a short reproduction that shows a planted bug's property and cause."""
 
     def shows_bug(found: RunReproduction) -> bool:
-        length = sum(entry.event.kind not in ("partition", "elect", "recover") for entry in found.timeline)
+        length = sum(entry.event.kind not in ("partition", "elect", "recover") for entry in found.shown_steps)
         has_cause = bug.cause is None or found.guards == {bug.cause}
-        return found.symptom.rule == bug.rule and has_cause and length < SHORT_TIMELINE
+        return found.symptom.rule == bug.rule and has_cause and length < SHORT_NARRATION
 
     def search(seed: int) -> list[RunReproduction]:
         findings = judge_lab(folder, seed=first_run_seed(seed), **options).findings

@@ -5,7 +5,7 @@
 the formats of all requests and results.
 
 - `messages` defines these formats as types, `store` executes a request, and `model` compares its result.
-- `facts` reads from the responses what each key held at which revisions, and `timelines` combines those facts.
+- `facts` reads from the responses what each key held at which revisions, and `record_spans` combines those facts.
 - From these, `anomalies` finds most violations without a search, and `hints` tells the search which of the writes that
   timed out could have created a revision.
 """

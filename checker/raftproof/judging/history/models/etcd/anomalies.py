@@ -1,7 +1,7 @@
 """Find the violations that are evident from revision numbers, without a search.
 
 With many timeouts, a search could not find these violations, because it would have to try every way to fill the earlier
-gaps.
+unclaimed.
 """
 
 from bisect import bisect_left, bisect_right
@@ -13,30 +13,30 @@ from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.etcd.facts import Answered, PartialRecord
 from raftproof.judging.history.models.etcd.messages import NUMBERS, SIGNS, Comparison
-from raftproof.judging.history.models.etcd.record_spans import RecordSpan, Timelines
+from raftproof.judging.history.models.etcd.record_spans import RecordSpan, RecordSpans
 from raftproof.judging.history.values import text_of
 
 
-def first_anomaly(timelines: Timelines) -> Anomaly | None:
+def first_anomaly(record_spans: RecordSpans) -> Anomaly | None:
     """Return the anomaly that is complete first, of those that are found."""
     checks = (against_real_time, wrong_revisions, wrong_records, unwritten_records, wrong_comparisons)
-    found = chain.from_iterable(check(timelines) for check in checks)
-    return min(found, key=lambda each: each.last_call.end, default=None)
+    found = chain.from_iterable(check(record_spans) for check in checks)
+    return min(found, key=lambda candidate: candidate.last_call.end, default=None)
 
 
 def anomaly(name: str, reason: str, *calls: ClientCall) -> Anomaly:
     return Anomaly(name, reason, tuple({call.number: call for call in calls}.values()))
 
 
-def against_real_time(timelines: Timelines) -> Iterator[Anomaly]:
+def against_real_time(record_spans: RecordSpans) -> Iterator[Anomaly]:
     """Revisions never go back."""
-    dated = [each for each in timelines.facts.answered if each.after is not None]
-    dated.sort(key=lambda each: each.call.end)
-    ends = [each.call.end for each in dated]
+    dated = [answer for answer in record_spans.facts.answered if answer.after is not None]
+    dated.sort(key=lambda answer: answer.call.end)
+    ends = [answer.call.end for answer in dated]
     highest: list[Answered] = []  # of the operations that have completed so far
-    for each in dated:
-        highest.append(max([*highest[-1:], each], key=lambda other: other.after or 0))
-        call, before, after = each
+    for answer in dated:
+        highest.append(max([*highest[-1:], answer], key=lambda other: other.after or 0))
+        call, before, after = answer
         earlier = 0 if call.is_stale else bisect_left(ends, call.invoked)
         found = after if before is None else before
         if earlier and (other := highest[earlier - 1]).after > found:  # type: ignore[operator]
@@ -45,11 +45,11 @@ def against_real_time(timelines: Timelines) -> Iterator[Anomaly]:
             yield anomaly("revision-goes-back", reason, other.call, call)
 
 
-def wrong_revisions(timelines: Timelines) -> Iterator[Anomaly]:
+def wrong_revisions(record_spans: RecordSpans) -> Iterator[Anomaly]:
     """One write makes each revision."""
-    facts = timelines.facts
-    start = timelines.initial.revision
-    for revision, calls in timelines.claims.items():
+    facts = record_spans.facts
+    start = record_spans.initial.revision
+    for revision, calls in record_spans.claims.items():
         if calls[1:]:
             twice = sorted(calls, key=lambda call: call.end)[:2]
             yield anomaly("duplicate-revision", f"two writes both created revision {revision}", *twice)
@@ -57,15 +57,17 @@ def wrong_revisions(timelines: Timelines) -> Iterator[Anomaly]:
     made = sorted(
         {after for _, before, after in facts.answered if after is not None and before != after and after > start}
     )
-    invocations = sorted(call.invoked for call in facts.loose)
+    invocations = sorted(call.invoked for call in facts.undated)
     for call, before, after in facts.answered:
         if after is not None and (after if before is None else before) < start:
             yield anomaly("revision-goes-back", f"the store began at revision {start}", call)
         elif after is not None:
-            gaps = after - start - bisect_right(made, after)
-            if gaps > (loose := bisect_left(invocations, call.end)):
-                reason = f"no response explains {counted(gaps, 'revision')} up to {after}"
-                yield anomaly("unexplained-revision", f"{reason}, and {counted(loose, 'other write')} had begun", call)
+            unclaimed = after - start - bisect_right(made, after)
+            if unclaimed > (undated := bisect_left(invocations, call.end)):
+                reason = f"no response explains {counted(unclaimed, 'revision')} up to {after}"
+                yield anomaly(
+                    "unexplained-revision", f"{reason}, and {counted(undated, 'other write')} had begun", call
+                )
     for key, of_key in facts.of_key.items():
         for fact in of_key:
             if fact.first > fact.last:
@@ -73,15 +75,15 @@ def wrong_revisions(timelines: Timelines) -> Iterator[Anomaly]:
                 yield anomaly("future-revision", reason, fact.call)
 
 
-def wrong_records(timelines: Timelines) -> Iterator[Anomaly]:
+def wrong_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
     """A key has one record at each revision."""
-    for call in timelines.facts.malformed:
+    for call in record_spans.facts.malformed:
         yield anomaly(
             "malformed-range",
             "expected the range's keys in order, and their number to agree with count and limit",
             call,
         )
-    for key, span, fact in timelines.clashes:
+    for key, span, fact in record_spans.clashes:
         at = max(span.first, fact.first)
         reason = (
             f"at revision {at}, {text_of(key)} cannot be both {described(span.record)} and {described(fact.record)}"
@@ -90,10 +92,10 @@ def wrong_records(timelines: Timelines) -> Iterator[Anomaly]:
         yield anomaly("incompatible-records", reason, *span.calls, fact.call)
 
 
-def unwritten_records(timelines: Timelines) -> Iterator[Anomaly]:
+def unwritten_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
     """Each change of a key has a write of its own."""
-    for (key, document), needed in timelines.needed.items():
-        writers = timelines.facts.loose_writers.get(key, {}).get(document, ())
+    for (key, document), needed in record_spans.needed.items():
+        writers = record_spans.facts.undated_writers.get(key, {}).get(document, ())
         begins = min((call.invoked for call in writers), default=None)
         for number, (before, after, _) in enumerate(needed):
             if begins is None or number == len(writers) or begins > max(call.end for call in after.calls):
@@ -104,14 +106,20 @@ def unwritten_records(timelines: Timelines) -> Iterator[Anomaly]:
                 break
 
 
-def wrong_comparisons(timelines: Timelines) -> Iterator[Anomaly]:
+def wrong_comparisons(record_spans: RecordSpans) -> Iterator[Anomaly]:
     """A transaction takes the branch that its comparisons choose."""
-    for (call, revision, _), comparisons, succeeded in timelines.facts.outcomes:
+    for (call, revision, _), comparisons, succeeded in record_spans.facts.outcomes:
         if revision is None:
             continue
-        spans = [next(timelines.spans_from(each.key, revision), None) for each in comparisons]
-        known = [(each, span) for each, span in zip(comparisons, spans, strict=True) if span and span.first <= revision]
-        true, false = ([span for each, span in known if truth(each, span.record) is value] for value in (True, False))
+        spans = [next(record_spans.spans_from(comparison.key, revision), None) for comparison in comparisons]
+        known = [
+            (comparison, span)
+            for comparison, span in zip(comparisons, spans, strict=True)
+            if span and span.first <= revision
+        ]
+        true, false = (
+            [span for comparison, span in known if truth(comparison, span.record) is value] for value in (True, False)
+        )
         if succeeded and false:
             yield anomaly("wrong-branch", f"a comparison is false at revision {revision}", *shown(false[:1]), call)
         elif not succeeded and len(true) == len(comparisons):

@@ -72,7 +72,7 @@ class Answered(NamedTuple):
 
 
 class Facts:
-    """The facts in some operations. A write is *loose* if it has no recorded revision, as after a timeout.
+    """The facts in some operations. A write is *undated* if it has no recorded revision, as after a timeout.
 
     Attributes:
         of_key: The facts about each key.
@@ -81,9 +81,9 @@ class Facts:
         answered: The operations with results.
         outcomes: The comparisons of transactions, and whether they were all true.
         compactions: The revision of every compaction, whatever its outcome.
-        loose: The loose writes.
-        loose_writers: The same by key, and by the document that they may write; None for a deletion.
-        has_loose_results: Whether a loose write has a result, which may depend on where it is.
+        undated: The undated writes.
+        undated_writers: The same by key, and by the document that they may write; None for a deletion.
+        has_undated_results: Whether an undated write has a result, which may depend on where it is.
         writes_twice: Whether a request writes a key twice, so that its version jumps.
     """
 
@@ -93,10 +93,10 @@ class Facts:
         self.malformed: list[ClientCall] = []
         self.answered: list[Answered] = []
         self.outcomes: list[tuple[Answered, Sequence[Comparison], bool]] = []
-        self.loose: list[ClientCall] = []
-        self.loose_writers: dict[str, dict[spec.Document | None, list[ClientCall]]] = {}
+        self.undated: list[ClientCall] = []
+        self.undated_writers: dict[str, dict[spec.Document | None, list[ClientCall]]] = {}
         self.compactions: list[Any] = [call.operation.value for call in calls if call.operation.function == "compact"]
-        self.has_loose_results = False
+        self.has_undated_results = False
         self.writes_twice = False
         self._leased: dict[int, set[str]] = defaultdict(set)
         revocations = []
@@ -110,28 +110,28 @@ class Facts:
             self._add_writes(call, branches, response)
             if call.operation.function == "revoke":
                 revocations.append(call)
-        for call in revocations:  # it is loose in any case: its response does not say which keys it has deleted
-            self.loose.append(call)
+        for call in revocations:  # it is undated in any case: its response does not say which keys it has deleted
+            self.undated.append(call)
             for key in self._leased[call.operation.value]:  # type: ignore[index]
-                self.loose_writers.setdefault(key, {}).setdefault(None, []).append(call)
+                self.undated_writers.setdefault(key, {}).setdefault(None, []).append(call)
 
     def _add_writes(
         self, call: ClientCall, branches: Sequence[Sequence[EtcdOperation]], response: EtcdResponse | None
     ) -> None:
-        is_loose = response is None or response.revision is None
+        is_undated = response is None or response.revision is None
         written: set[tuple[str, spec.Document | None]] = set()
         for branch in branches:
-            writes = [each for each in branch if isinstance(each, spec.Write)]
-            self.writes_twice |= len({each.key for each in writes}) < len(writes)
-            for each in writes:
-                written.add((each.key, getattr(each, "document", None)))
-                if isinstance(each, LeasedPut):
-                    self._leased[each.lease].add(each.key)
-        if is_loose and written:
-            self.loose.append(call)
-            self.has_loose_results |= response is not None
+            writes = [operation for operation in branch if isinstance(operation, spec.Write)]
+            self.writes_twice |= len({write.key for write in writes}) < len(writes)
+            for write in writes:
+                written.add((write.key, getattr(write, "document", None)))
+                if isinstance(write, LeasedPut):
+                    self._leased[write.lease].add(write.key)
+        if is_undated and written:
+            self.undated.append(call)
+            self.has_undated_results |= response is not None
             for key, document in written:
-                self.loose_writers.setdefault(key, {}).setdefault(document, []).append(call)
+                self.undated_writers.setdefault(key, {}).setdefault(document, []).append(call)
 
     def _add_response(
         self, call: ClientCall, compare: Sequence[Comparison], branch: Sequence[EtcdOperation], response: EtcdResponse
@@ -160,10 +160,10 @@ class Facts:
 
     def _add_outcome(self, answered: Answered, compare: Sequence[Comparison], succeeded: bool) -> None:
         self.outcomes.append((answered, compare, succeeded))
-        for each in compare if succeeded else ():
-            if (each.target, each.sign) == ("mod_revision", "="):
-                record = PartialRecord(mod_revision=each.value) if each.value else None
-                self._add(each.key, record, answered.before, answered.call)
+        for comparison in compare if succeeded else ():
+            if (comparison.target, comparison.sign) == ("mod_revision", "="):
+                record = PartialRecord(mod_revision=comparison.value) if comparison.value else None
+                self._add(comparison.key, record, answered.before, answered.call)
 
     def _add_range(self, wanted: KeyRange, result: RangeResult, revision: int | None, call: ClientCall) -> None:
         keys = [item.key for item in result.records]
@@ -216,4 +216,4 @@ def record_before(wanted: spec.Write | spec.GetDocument, result: Any) -> Any:
 
 def partial_record(found: Any) -> PartialRecord:
     fields = (found.value, found.create_revision, found.mod_revision, found.version)
-    return PartialRecord(*[None if each is UNSET else each for each in fields])
+    return PartialRecord(*[None if field is UNSET else field for field in fields])

@@ -8,7 +8,7 @@ from typing import Any
 from raftproof.judging.history.events import ClientCall, Operation
 from raftproof.judging.history.models.etcd.facts import PartialRecord, are_compatible
 from raftproof.judging.history.models.etcd.messages import EtcdRecord
-from raftproof.judging.history.models.etcd.record_spans import Timelines
+from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
 
 Urgency = tuple[int, float]
@@ -20,7 +20,7 @@ NEEDED, HARMLESS, HARMFUL = range(3)
 
 NO_RECORD = EtcdRecord("")
 
-SPARE_GAPS = 2
+MARGIN_REVISIONS = 2
 """A needed write is due this many gaps early: writes that begin later may need them."""
 
 RECENT_EVENTS = 64
@@ -28,12 +28,12 @@ RECENT_EVENTS = 64
 
 
 class RevisionHints:
-    """The `SearchHints` of a history with revisions. They exclude only what contradicts the timelines."""
+    """The `SearchHints` of a history with revisions. They exclude only what contradicts the record_spans."""
 
-    def __init__(self, timelines: Timelines, execute: Callable[[EtcdStore, Operation], EtcdExecution]) -> None:
-        self._timelines = timelines
+    def __init__(self, record_spans: RecordSpans, execute: Callable[[EtcdStore, Operation], EtcdExecution]) -> None:
+        self._record_spans = record_spans
         self._execute = execute
-        facts = timelines.facts
+        facts = record_spans.facts
         self._revisions = {call.number: after for call, _, after in facts.answered if after is not None}
         # Compactions of unknown outcome count too: one of them may be the reason why a later compaction was refused.
         self._last_revision = max([*self._revisions.values(), *facts.compactions], default=0)
@@ -42,28 +42,28 @@ class RevisionHints:
         )
         self._writers = {
             key: {call.number for calls in by_document.values() for call in calls}
-            for key, by_document in facts.loose_writers.items()
+            for key, by_document in facts.undated_writers.items()
         }
-        self._claimed = sorted(timelines.claims)
-        self._taken = sorted({*timelines.claims, *timelines.written_at})
-        self.are_forced = not facts.has_loose_results
+        self._claimed = sorted(record_spans.claims)
+        self._taken = sorted({*record_spans.claims, *record_spans.written_at})
+        self.are_forced = not facts.has_undated_results
 
     def next_writes(self, state: Any, unused: Iterable[ClientCall], pending: Sequence[ClientCall]) -> list[ClientCall]:
         revision = state.revision + 1
-        is_gap = (
-            revision not in self._timelines.claims
+        is_unclaimed = (
+            revision not in self._record_spans.claims
             and (revision <= self._last_revision or not self._all_dated)
             and all(self._revisions.get(call.number, revision) >= revision for call in pending)
         )
         # A compaction can wait until a response shows it. Only then is it worth a step.
         may_compact = any(call.operation.function in ("compact", "has_revision") for call in pending)
-        if not (is_gap or may_compact):
+        if not (is_unclaimed or may_compact):
             return []
         unused = list(unused)
         compactions = [call for call in unused if may_compact and call.operation.function == "compact"]
-        if not is_gap:
+        if not is_unclaimed:
             return compactions
-        written = self._timelines.written_at.get(revision, set())
+        written = self._record_spans.written_at.get(revision, set())
         ranked = [
             (urgency, call)
             for call in unused
@@ -76,11 +76,15 @@ class RevisionHints:
         """Most writes take effect soon or never. So recent ones are first, unless a needed one cannot wait."""
         deadlines = sorted(deadline for (kind, deadline), _ in candidates if kind == NEEDED)
         due = max(
-            (end for ahead, end in enumerate(deadlines, 1) if self._free_gaps(revision, end) <= ahead + SPARE_GAPS),
+            (
+                end
+                for ahead, end in enumerate(deadlines, 1)
+                if self._free_revisions(revision, end) <= ahead + MARGIN_REVISIONS
+            ),
             default=0,
         )
         earlier = bisect_left(self._claimed, revision)
-        since = self._timelines.claims[self._claimed[earlier - 1]][0].invoked - RECENT_EVENTS if earlier else 0
+        since = self._record_spans.claims[self._claimed[earlier - 1]][0].invoked - RECENT_EVENTS if earlier else 0
 
         def order(candidate: tuple[Urgency, ClientCall]) -> tuple[Any, ...]:
             (kind, deadline), call = candidate
@@ -97,7 +101,7 @@ class RevisionHints:
 
         return [call for _, call in sorted(candidates, key=order)]
 
-    def _free_gaps(self, first: int, last: float) -> float:
+    def _free_revisions(self, first: int, last: float) -> float:
         """Return how many revisions from one to another are not known to write a certain key."""
         return last - first + 1 - (bisect_right(self._taken, last) - bisect_left(self._taken, first))
 
@@ -115,23 +119,23 @@ class RevisionHints:
         return max(urgencies) if max(urgencies)[0] == HARMFUL else min(urgencies)
 
     def _urgency_for(self, key: str, old: EtcdRecord | None, new: EtcdRecord | None, revision: int) -> Urgency | None:
-        timelines = self._timelines
-        span = next(timelines.spans_from(key, revision), None)
+        record_spans = self._record_spans
+        span = next(record_spans.spans_from(key, revision), None)
         fits = span is not None and are_compatible(span.record, PartialRecord.of(new) if new else None)
         if span and (span.first < revision or (span.first == revision and not fits)):
             return None
         document = new and new.document
-        needed = timelines.needed.get((key, document), ())
-        if any(each.earliest <= revision <= each.after.first for each in needed):
+        needed = record_spans.needed.get((key, document), ())
+        if any(write.earliest <= revision <= write.after.first for write in needed):
             assert span is not None
             return (
                 (NEEDED, span.first)
                 if old is None or old.document != document or span.first == revision
                 else (HARMLESS, 0)
             )
-        if not self._has_spare(key, document):
+        if not self._has_surplus(key, document):
             return None
-        if new and (listing := timelines.absence(key, revision, span.first - 1 if span else math.inf)):
+        if new and (listing := record_spans.absence(key, revision, span.first - 1 if span else math.inf)):
             return (HARMFUL, -listing.revision) if listing.revision > revision and self._can_undo(key, None) else None
         if span and not (span.is_new or span.is_own_write or fits):
             return (HARMFUL, -span.first) if self._can_undo(key, span.record) else None
@@ -142,29 +146,29 @@ class RevisionHints:
             self._urgency_by_version(key, revision, *versions) if (new or old or NO_RECORD).version else (HARMLESS, 0)
         )
 
-    def _has_spare(self, key: str, document: str | None) -> bool:
-        """Return whether more loose writes of a document exist than are needed."""
-        writers = self._timelines.facts.loose_writers[key].get(document, ())
-        return len(writers) > len(self._timelines.needed.get((key, document), ()))
+    def _has_surplus(self, key: str, document: str | None) -> bool:
+        """Return whether more undated writes of a document exist than are needed."""
+        writers = self._record_spans.facts.undated_writers[key].get(document, ())
+        return len(writers) > len(self._record_spans.needed.get((key, document), ()))
 
     def _can_undo(self, key: str, record: PartialRecord | None) -> bool:
-        """Return whether a loose write may give a key this record."""
+        """Return whether an undated write may give a key this record."""
         if record is None:
-            return None in self._timelines.facts.loose_writers[key]
-        return record.document is None or self._has_spare(key, record.document)
+            return None in self._record_spans.facts.undated_writers[key]
+        return record.document is None or self._has_surplus(key, record.document)
 
     def _urgency_by_version(self, key: str, revision: int, without: int, with_it: int) -> Urgency | None:
         """Compare the next known version with those that the known writes lead to, without a write and with it."""
         deadline = None
-        for span in self._timelines.spans_from(key, revision):
+        for span in self._record_spans.spans_from(key, revision):
             if span.record is None:
                 break
             deadline = span.first if span.is_new else deadline or span.first
             without, with_it = without + span.is_new, with_it + span.is_new
-            is_created = span.record.create_revision == span.first and not self._timelines.facts.writes_twice
+            is_created = span.record.create_revision == span.first and not self._record_spans.facts.writes_twice
             if version := 1 if is_created else span.record.version:
                 if with_it > version:
-                    may_restart = self._can_undo(key, None) or self._timelines.facts.writes_twice
+                    may_restart = self._can_undo(key, None) or self._record_spans.facts.writes_twice
                     return (HARMFUL, -span.first) if may_restart else None
                 if without == with_it:
                     break

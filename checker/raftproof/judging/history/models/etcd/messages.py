@@ -276,7 +276,7 @@ def document_of(value: Any) -> spec.Document:
     return spec.document(value)
 
 
-def require_own_fields(branch: Sequence[EtcdOperation], responses: Sequence[InnerResult | None]) -> None:
+def require_matching_fields(branch: Sequence[EtcdOperation], responses: Sequence[InnerResult | None]) -> None:
     """Raise ValueError if a response in a transaction has a field of another function, which nothing would compare."""
     if len(branch) != len(responses):
         return  # a wrong result, not an invalid one

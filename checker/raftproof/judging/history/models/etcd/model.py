@@ -37,9 +37,9 @@ from raftproof.judging.history.models.etcd.messages import (
     converted,
     document_of,
     request_of,
-    require_own_fields,
+    require_matching_fields,
 )
-from raftproof.judging.history.models.etcd.record_spans import Timelines
+from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
 from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import ResultAtRevision, text_of, to_hashable
@@ -89,7 +89,7 @@ class Etcd(Model):
         response = self.messages.response(operation, result)
         branches = (request.success, request.failure)
         possible = branches if response is None else [branches[not response.succeeded]]
-        return all(isinstance(each, spec.GetDocument) for branch in possible for each in branch)
+        return all(isinstance(inner, spec.GetDocument) for branch in possible for inner in branch)
 
     def observes(self, call: ClientCall) -> bool:
         if call.is_stale or isinstance(call.result, ResultAtRevision):
@@ -115,7 +115,7 @@ class Etcd(Model):
             request = self.messages.request(operation)
             response = self.messages.response(operation, result)
             if operation.function == "txn" and response and response.results:
-                require_own_fields(request.success if response.succeeded else request.failure, response.results)
+                require_matching_fields(request.success if response.succeeded else request.failure, response.results)
         except ValueError as error:
             recorded = result.result if isinstance(result, ResultAtRevision) else result
             raise ValueError(f"invalid {operation} -> {text_of(recorded)}: {error}") from error
@@ -153,15 +153,15 @@ class Etcd(Model):
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         if self._counts_revisions and consistency == LINEARIZABLE:
-            yield from filter(None, [first_anomaly(self.timelines(calls))])
+            yield from filter(None, [first_anomaly(self.record_spans(calls))])
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
         if not self._counts_revisions or all(call.completed is not None for call in calls):
             return None
-        return RevisionHints(self.timelines(calls), self.execute)
+        return RevisionHints(self.record_spans(calls), self.execute)
 
-    def timelines(self, calls: Sequence[ClientCall]) -> Timelines:
-        return Timelines(Facts(calls, self.messages), self.initial())
+    def record_spans(self, calls: Sequence[ClientCall]) -> RecordSpans:
+        return RecordSpans(Facts(calls, self.messages), self.initial())
 
     def guided(self, calls: Sequence[ClientCall]) -> Model | None:
         return EtcdGuide(self, self._is_likely) if self._likely_changes and self._counts_revisions else None
@@ -177,13 +177,18 @@ class Etcd(Model):
             return calls
         requests = [self.messages.request(call.operation) for call in calls]
         responses = ((self.messages.response(call.operation, call.result), call) for call in calls)
-        seen = [(record.value, call) for each, call in responses if each for record in records_in(each.results or ())]
+        seen = [
+            (record.value, call)
+            for response, call in responses
+            if response
+            for record in records_in(response.results or ())
+        ]
         documents = {document for document, _ in seen}
         documents |= {compare.value for request in requests for compare in request.compare}
         documents |= {getattr(request.success[0], "expected", None) for request in requests if request.success}
 
         def written(operation: Operation) -> list[Hashable]:
-            return [each.document for each in request_of(operation).success if isinstance(each, spec.PutDocument)]
+            return [inner.document for inner in request_of(operation).success if isinstance(inner, spec.PutDocument)]
 
         calls = with_unseen_alike(calls, ["put"], lambda value: written(Operation("put", "any", value))[0] in documents)
         if self._counts_revisions or any(call.operation.function not in ("get", "put") for call in calls):
@@ -245,7 +250,9 @@ class Etcd(Model):
             return None
         if response.results is not None and not (
             len(response.results) == len(done.branch)
-            and all(matches(state, *each) for each in zip(done.branch, done.answers, response.results, strict=True))
+            and all(
+                matches(state, *outcome) for outcome in zip(done.branch, done.answers, response.results, strict=True)
+            )
         ):
             return None
         return done.after(self._counts_revisions)

@@ -1,7 +1,8 @@
 """Combine the facts into a timeline for each key: the revision ranges in which the key's record is known.
 
-A revision is *claimed* if a response says that its write created that revision. The other revisions are *gaps*, which
-only loose writes can fill. So a record stays until the next write of its key with a revision, or the next gap.
+A revision is *claimed* if a response says that its write created that revision. The other revisions are *unclaimed*,
+which only undated writes can fill. So a record stays until the next write of its key with a revision, or the next
+unclaimed.
 """
 
 import math
@@ -37,7 +38,7 @@ class RecordSpan:
 
 
 class NeededWrite(NamedTuple):
-    """A loose write must lead from one span to the next, at a revision from `earliest` to `after.first`."""
+    """An undated write must lead from one span to the next, at a revision from `earliest` to `after.first`."""
 
     before: RecordSpan
     after: RecordSpan
@@ -52,7 +53,7 @@ class Clash(NamedTuple):
     fact: KeyFact
 
 
-class Timelines:
+class RecordSpans:
     """The spans of all keys. The timeline of a key ends at its first clash.
 
     Attributes:
@@ -68,16 +69,16 @@ class Timelines:
         for call, before, after in facts.answered:
             if before is not None and after == before + 1:
                 self.claims[after].append(call)
-        self._next_gap: dict[int, int] = {}
+        self._next_unclaimed: dict[int, int] = {}
         for revision in sorted(self.claims, reverse=True):
-            self._next_gap[revision] = self._next_gap.get(revision + 1, revision + 1)
+            self._next_unclaimed[revision] = self._next_unclaimed.get(revision + 1, revision + 1)
         self._listings = sorted(facts.listings, key=lambda listing: listing.revision)
         self._listed_at = [listing.revision for listing in self._listings]
         self.clashes: list[Clash] = []
         self.needed: dict[tuple[str, spec.Document | None], list[NeededWrite]] = defaultdict(list)
         self.written_at: dict[int, set[str]] = defaultdict(set)
-        keys = dict.fromkeys((*facts.of_key, *facts.loose_writers, *initial.keys))
-        self._spans = {key: self._timeline(key) for key in keys}
+        keys = dict.fromkeys((*facts.of_key, *facts.undated_writers, *initial.keys))
+        self._spans = {key: self._build_spans(key) for key in keys}
 
     def spans_from(self, key: str, revision: int) -> Iterator[RecordSpan]:
         """Yield the spans of a key that do not end before a revision."""
@@ -93,7 +94,7 @@ class Timelines:
                 return listing
         return None
 
-    def _timeline(self, key: str) -> list[RecordSpan]:
+    def _build_spans(self, key: str) -> list[RecordSpan]:
         start = self.initial.revision
         old = self.initial.get(key)
         facts = [fact for fact in self.facts.of_key.get(key, ()) if max(start, fact.first) <= fact.last]
@@ -103,8 +104,8 @@ class Timelines:
         spans = [RecordSpan(start, start, old and PartialRecord.of(old), ())]
 
         def extend(span: RecordSpan, last: float) -> None:
-            gap = self._next_gap.get(last + 1, last + 1) if key in self.facts.loose_writers else math.inf  # type: ignore[call-overload]
-            span.last = max(span.last, min(gap, own_writes[bisect_right(own_writes, last)]) - 1)
+            unclaimed = self._next_unclaimed.get(last + 1, last + 1) if key in self.facts.undated_writers else math.inf  # type: ignore[call-overload]
+            span.last = max(span.last, min(unclaimed, own_writes[bisect_right(own_writes, last)]) - 1)
 
         extend(spans[0], start)
         for fact in facts:

@@ -86,7 +86,7 @@ class EtcdExecution:
         store = self.store
         self.succeeded = all(compare.is_true(store.get(compare.key)) for compare in request.compare)
         self.branch = request.success if self.succeeded else request.failure
-        self.is_refused = any(isinstance(each, LeasedPut) and each.lease in store.revoked for each in self.branch)
+        self.is_refused = any(isinstance(inner, LeasedPut) and inner.lease in store.revoked for inner in self.branch)
         for wanted in () if self.is_refused else self.branch:
             if isinstance(wanted, KeyRange):
                 self.answers.append(None)

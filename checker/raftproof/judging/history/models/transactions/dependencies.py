@@ -1,7 +1,7 @@
 """The dependency graph of transactions, and the search for cycles in it.
 
-An edge says that one moment precedes another. A serializable transaction is one moment. Under snapshot isolation a
-transaction has two moments, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed
+An edge says that one point precedes another. A serializable transaction is one point. Under snapshot isolation a
+transaction has two points, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed
 if the graph has no cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016). Read committed
 has no anti-dependencies (rw), and read uncommitted only the order of the writes.
 
@@ -37,7 +37,7 @@ DATA_KINDS = ("wr", "ww", "rw")
 KINDS = (*DATA_KINDS, "realtime", "process")
 
 
-class Moment(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
+class TimePoint(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
     """A node: the snapshot or the commit of a transaction, or a tick of the CLOCK.
 
     `position` is the event in the history near which it probably happened. The search starts with that order.
@@ -61,8 +61,8 @@ class WriteOrder(NamedTuple):
 class Dependency(msgspec.Struct, frozen=True, gc=False):
     """An edge: `kind` is in KINDS, or "" within a transaction. It may exist only because of a `choice`."""
 
-    source: Moment
-    target: Moment
+    source: TimePoint
+    target: TimePoint
     kind: str = ""
     key: int = 0
     choice: WriteOrder | None = None
@@ -85,21 +85,23 @@ class DependencyGraph:
         self._count = count
         read_writers = {writer for versions in keys for writer in (*versions.ordered, *versions.readers)}
         self._commit = {
-            number: Moment(call.completed or call.invoked + 1, number)
+            number: TimePoint(call.completed or call.invoked + 1, number)
             for number, call in enumerate(calls)
             if call.completed or number in read_writers
         }
         self._start = self._commit
         # Lists of edges: networkx takes several times the time and the memory.
-        self._edges_from: dict[Moment, list[Dependency]] = defaultdict(list)
-        self._edges_to: dict[Moment, list[Dependency]] = defaultdict(list)  # empty until the first choice
+        self._edges_from: dict[TimePoint, list[Dependency]] = defaultdict(list)
+        self._edges_to: dict[TimePoint, list[Dependency]] = defaultdict(list)  # empty until the first choice
         if level.endswith("snapshot-isolation"):
-            self._start = {number: Moment(calls[number].invoked, number) for number in self._commit}
+            self._start = {number: TimePoint(calls[number].invoked, number) for number in self._commit}
             count(len(self._commit))
             self._add_all(Dependency(self._start[number], commit) for number, commit in self._commit.items())
         # For each key, the committed writers whose order no read shows.
-        self._unordered = [sorted((each.writes.keys() & self._commit.keys()) - set(each.ordered)) for each in keys]
-        self._rank: dict[Moment, int] = {}  # a topological order of the graph
+        self._unordered = [
+            sorted((versions.writes.keys() & self._commit.keys()) - set(versions.ordered)) for versions in keys
+        ]
+        self._rank: dict[TimePoint, int] = {}  # a topological order of the graph
         self._chosen: dict[WriteOrder, None] = {}  # a set that keeps the order in which they were chosen
         self._conflicts: dict[WriteOrder, Conflict] = {}  # the choices that are ruled out
 
@@ -115,7 +117,7 @@ class DependencyGraph:
             assert cycle is not None
             return self._anomaly([cycle])
         if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
-            return None  # the other writes may have the order of the moments
+            return None  # the other writes may have the order of the points
         conflict = self._order_versions()
         return self._anomaly(conflict.cycles) if conflict else None
 
@@ -169,7 +171,7 @@ class DependencyGraph:
             yield from self._realtime_edges(max_staleness)
 
     def _process_edges(self) -> Iterator[Dependency]:
-        latest_commit: dict[Hashable, Moment] = {}
+        latest_commit: dict[Hashable, TimePoint] = {}
         for number, start in self._start.items():
             call = self._calls[number]
             if call.process in latest_commit:
@@ -183,35 +185,35 @@ class DependencyGraph:
         Direct edges would be quadratic in number. So each commit precedes a tick of the clock, each tick the next one,
         and each transaction follows the last tick before its invocation.
         """
-        commits = sorted(moment for number, moment in self._commit.items() if self._calls[number].completed)
-        ticks = [Moment(commit.position, CLOCK) for commit in commits]
+        commits = sorted(point for number, point in self._commit.items() if self._calls[number].completed)
+        ticks = [TimePoint(commit.position, CLOCK) for commit in commits]
         for tick, next_tick in pairwise(ticks):
             yield Dependency(tick, next_tick)
         for commit, tick in zip(commits, ticks, strict=True):
             yield Dependency(commit, tick)
         for number, start in self._start.items():
-            passed = bisect_left(ticks, Moment(self._calls[number].invoked - max_staleness, 0))
+            passed = bisect_left(ticks, TimePoint(self._calls[number].invoked - max_staleness, 0))
             if passed:
                 yield Dependency(ticks[passed - 1], start, "realtime")
 
     # The order of versions
 
     def _sort(self) -> bool:
-        """Rank the moments, the earliest first where the edges allow it (Kahn). Return False if there is a cycle."""
+        """Rank the points, the earliest first where the edges allow it (Kahn). Return False if there is a cycle."""
         waiting = Counter(edge.target for edge in self._edges())
-        ready = list({moment for moment in chain(self._commit.values(), self._edges_from) if moment not in waiting})
+        ready = list({point for point in chain(self._commit.values(), self._edges_from) if point not in waiting})
         heapify(ready)
         while ready:
-            moment = heappop(ready)
-            self._rank[moment] = len(self._rank)
-            for edge in self._edges_from[moment]:
+            point = heappop(ready)
+            self._rank[point] = len(self._rank)
+            for edge in self._edges_from[point]:
                 waiting[edge.target] -= 1
                 if not waiting[edge.target]:
                     heappush(ready, edge.target)
         return not any(waiting.values())
 
     def _order_versions(self) -> Conflict | None:
-        """Choose orders of writes until the order of the moments is an execution. Return a conflict if none is."""
+        """Choose orders of writes until the order of the points is an execution. Return a conflict if none is."""
         is_execution = False
         while not is_execution:
             is_execution = True
@@ -223,7 +225,7 @@ class DependencyGraph:
         return None
 
     def _contradicted(self) -> Iterator[WriteOrder]:
-        """Yield consecutive versions whose edges disagree with the current order of all moments."""
+        """Yield consecutive versions whose edges disagree with the current order of all points."""
         rank = self._rank
         for key, writers in enumerate(self._unordered):
             self._count(len(writers) // 16)  # sorting a writer is far less work than adding an edge
@@ -249,10 +251,10 @@ class DependencyGraph:
             if not causes:
                 return Conflict(causes, cycles)
             # Undo only the latest cause. The choices after it, and the conflicts that do not depend on it, stay.
-            choice = next(each for each in reversed(self._chosen) if each in causes)
+            choice = next(chosen for chosen in reversed(self._chosen) if chosen in causes)
             self._undo(choice)
             self._count(1 + len(self._conflicts) // 64)
-            self._conflicts = {each: why for each, why in self._conflicts.items() if choice not in why.choices}
+            self._conflicts = {order: why for order, why in self._conflicts.items() if choice not in why.choices}
             self._conflicts[choice] = Conflict(causes - {choice}, cycles)
 
     def _try(self, choice: WriteOrder) -> bool:
@@ -261,7 +263,7 @@ class DependencyGraph:
         for edge in self._order_edges(choice):
             if not self._reorder(edge):
                 cycle = self._cycle(edge)
-                causes = frozenset(each.choice for each in cycle if each.choice)
+                causes = frozenset(link.choice for link in cycle if link.choice)
                 self._conflicts[choice] = Conflict(causes - {choice}, (cycle,))
                 self._undo(choice)
                 return False
@@ -276,7 +278,7 @@ class DependencyGraph:
                 self._edges_to[edge.target].remove(edge)
 
     def _reorder(self, edge: Dependency) -> bool:
-        """Change the order of the moments for a new edge; False if it closes a cycle (Pearce & Kelly 2006)."""
+        """Change the order of the points for a new edge; False if it closes a cycle (Pearce & Kelly 2006)."""
         if self._rank[edge.source] < self._rank[edge.target]:
             return True
         affected = range(self._rank[edge.target], self._rank[edge.source] + 1)
@@ -285,17 +287,17 @@ class DependencyGraph:
             return False
         before = self._reachable(edge.source, affected, is_forward=False)
         moved = sorted(before, key=self._rank.__getitem__) + sorted(after, key=self._rank.__getitem__)
-        free_ranks = sorted(self._rank[moment] for moment in moved)
+        free_ranks = sorted(self._rank[point] for point in moved)
         self._rank.update(zip(moved, free_ranks, strict=True))
         return True
 
-    def _reachable(self, start: Moment, ranks: range, is_forward: bool) -> set[Moment]:
+    def _reachable(self, start: TimePoint, ranks: range, is_forward: bool) -> set[TimePoint]:
         edges = self._edges_from if is_forward else self._edges_to
         found = {start}
         frontier = {start}
         while frontier:
-            neighbours = {edge.target if is_forward else edge.source for each in frontier for edge in edges[each]}
-            frontier = {moment for moment in neighbours - found if self._rank[moment] in ranks}
+            neighbours = {edge.target if is_forward else edge.source for node in frontier for edge in edges[node]}
+            frontier = {point for point in neighbours - found if self._rank[point] in ranks}
             found |= frontier
         self._count(len(found))
         return found
@@ -306,14 +308,14 @@ class DependencyGraph:
         """Return a cycle of these kinds that is easy to read: a short one, with few anti-dependencies; or None."""
         import networkx as nx  # slow to import
 
-        unranked = (moment for moment in self._edges_from if moment not in self._rank)
-        edges = [edge for moment in unranked for edge in self._edges_from[moment] if edge.kind in ("", *kinds)]
+        unranked = (point for point in self._edges_from if point not in self._rank)
+        edges = [edge for point in unranked for edge in self._edges_from[point] if edge.kind in ("", *kinds)]
         graph = nx.DiGraph((edge.source, edge.target) for edge in edges)
-        components = [each for each in nx.strongly_connected_components(graph) if len(each) > 1]
-        components += [{moment} for moment in nx.nodes_with_selfloops(graph)]
+        components = [component for component in nx.strongly_connected_components(graph) if len(component) > 1]
+        components += [{point} for point in nx.nodes_with_selfloops(graph)]
         if not components:
             return None
-        smallest = min(components, key=lambda each: (len(each), min(each)))
+        smallest = min(components, key=lambda component: (len(component), min(component)))
         inside = [edge for edge in edges if edge.source in smallest and edge.target in smallest]
         allowed = set(inside)
         closing = sorted(inside, key=lambda edge: (edge.source, edge.target, edge.kind))[:MAX_CLOSING_EDGES]
@@ -326,17 +328,17 @@ class DependencyGraph:
         frontier = deque([closing.target])
         while closing.source not in reached_by:
             for edge in sorted(
-                self._edges_from[frontier.popleft()], key=lambda each: (bool(each.choice), each.kind == "rw")
+                self._edges_from[frontier.popleft()], key=lambda link: (bool(link.choice), link.kind == "rw")
             ):
                 is_useful = edge in allowed if allowed else self._rank[edge.target] <= self._rank[closing.source]
                 if is_useful and edge.target not in reached_by:
                     reached_by[edge.target] = edge
                     frontier.append(edge.target)
         path = []
-        moment = closing.source
-        while moment != closing.target:
-            path.append(reached_by[moment])
-            moment = path[-1].source
+        point = closing.source
+        while point != closing.target:
+            path.append(reached_by[point])
+            point = path[-1].source
         return (closing, *reversed(path))
 
     def _anomaly(self, cycles: Sequence[Sequence[Dependency]]) -> Anomaly:

@@ -47,7 +47,7 @@ SAME_LEVELS = {SEQUENTIAL: "strong-session-serializable", "repeatable-read": "se
 
 def spellings(*names: str) -> frozenset[Hashable]:
     """Return names as texts, keywords and symbols."""
-    return frozenset(each for name in names for each in (name, Name(f":{name}"), Name(name)))
+    return frozenset(spelling for name in names for spelling in (name, Name(f":{name}"), Name(name)))
 
 
 READS = spellings("r", "read")
@@ -113,7 +113,7 @@ class MultiRegister(SingleValueModel):
             elif size == 3 and action[0] in self.writes:
                 request += action
             else:
-                write = min(each for each in self.writes if isinstance(each, str))
+                write = min(name for name in self.writes if isinstance(name, str))
                 require(False, f"[:r key value] or [:{write} key value]", action)
         return tuple(request)
 
@@ -287,13 +287,15 @@ class ListAppend(ReadWriteRegister):
         """Also record the order of the versions: the longest read shows it, and all others must be its prefixes."""
         yield from super()._find_writers(versions, level)
         lists = [(read.reader, read.elements + read.own) for read in versions.reads]
-        witness, longest = max(lists, key=lambda each: len(each[1]), default=(INITIAL, ()))
+        longest_reader, longest = max(lists, key=lambda pair: len(pair[1]), default=(INITIAL, ()))
         order = distinct_items(longest)
         if len(set(order)) < len(order):
-            yield KeyAnomaly("duplicate-elements", "an element occurs twice", (witness,))
+            yield KeyAnomaly("duplicate-elements", "an element occurs twice", (longest_reader,))
         for reader, items in lists:
             if distinct_items(items) != order[: len(items)]:
-                yield KeyAnomaly("incompatible-order", "neither read is a prefix of the other", (reader, witness))
+                yield KeyAnomaly(
+                    "incompatible-order", "neither read is a prefix of the other", (reader, longest_reader)
+                )
         writers = versions.writers_by_value()
         groups = [(writer, tuple(values)) for writer, values in groupby(order, key=writers.__getitem__)]
         for number, (writer, values) in enumerate(groups, 1):
@@ -301,5 +303,5 @@ class ListAppend(ReadWriteRegister):
             # The last transaction may still be open. If its reader must not see that, it is G1b.
             if values != (appended[: len(values)] if number == len(groups) else appended):
                 reason = "the appends of a transaction are not read together and in order"
-                yield KeyAnomaly("G0", reason, (writer, witness))
+                yield KeyAnomaly("G0", reason, (writer, longest_reader))
             versions.ordered.append(writer)

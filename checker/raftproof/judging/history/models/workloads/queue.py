@@ -70,8 +70,8 @@ class Queue(Workload):
     def fitted(self, history: ClientHistory) -> Model:
         model = copy(super().fitted(history))
         requests = [call.operation for call in history.calls]
-        elements = [distinct((each.key, each.value)) for each in requests if each.function == "enqueue"]
-        has_drain = any(each.function == "drain" for each in requests)
+        elements = [distinct((request.key, request.value)) for request in requests if request.function == "enqueue"]
+        has_drain = any(request.function == "drain" for request in requests)
         model.needs_search = bool(model.initial()) or has_drain or len(set(elements)) < len(elements)
         return model
 
@@ -83,14 +83,16 @@ class Queue(Workload):
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
         """Keep an enqueue of unknown outcome only if its element is dequeued, and order it before that dequeue."""
-        taken = [(each.value, each.call) for each in taken_in(calls)]
+        taken = [(element.value, element.call) for element in taken_in(calls)]
         elements = {distinct(value) for value, _ in taken}
         needed = [
             call
             for call in calls
             if call.completed or call.operation.function != "enqueue" or distinct(call.operation.value) in elements
         ]
-        return with_deadlines(needed, lambda each: [each.value] * (each.function == "enqueue"), taken, self.first)
+        return with_deadlines(
+            needed, lambda request: [request.value] * (request.function == "enqueue"), taken, self.first
+        )
 
     def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
         """Return whether a new element is taken before another one that is in the queue."""
@@ -259,11 +261,11 @@ def overtaken_for_good(stays: Sequence[Stay]) -> Iterator[Anomaly]:
     """No element is taken while an earlier one is certainly there. `stays` are sorted by the ends of their enqueues."""
     waiting = deque(stay for stay in stays if stay.enqueue.completed)
     longest: Stay | None = None
-    for stay in sorted(stays, key=lambda each: each.enqueue.invoked):
+    for stay in sorted(stays, key=lambda stay: stay.enqueue.invoked):
         while waiting and waiting[0].enqueue.end < stay.enqueue.invoked:
-            longest = max(filter(None, (longest, waiting.popleft())), key=lambda each: each.leaves_from)
+            longest = max(filter(None, (longest, waiting.popleft())), key=lambda stay: stay.leaves_from)
         if longest and stay.dequeue and (stay.dequeue.completed or math.inf) < longest.leaves_from:
-            new, old = (short_text(each.enqueue.operation.value) for each in (stay, longest))
+            new, old = (short_text(element.enqueue.operation.value) for element in (stay, longest))
             yield Anomaly("lost", f"{new} is taken, but the earlier {old} is not", (longest.enqueue, *stay.calls))
 
 
@@ -281,7 +283,7 @@ def wrongly_empty(stays: Sequence[Stay], dequeues: Sequence[ClientCall]) -> Iter
         begun = bisect_left(periods, empty.invoked, key=lambda period: period[0].enqueue.end)
         if begun and empty.end < periods[begun - 1][-1].leaves_from:
             during = [
-                each for each in periods[begun - 1] if each.enqueue.end < empty.end and empty.invoked < each.leaves_from
+                stay for stay in periods[begun - 1] if stay.enqueue.end < empty.end and empty.invoked < stay.leaves_from
             ]
             causes = (empty, *(call for stay in during for call in stay.calls))
             yield Anomaly("not-empty", "the queue was never empty during this dequeue", causes)

@@ -38,7 +38,7 @@ const (
 
 	maxElectionTime = 4 * time.Second
 	maxElections    = 5
-	firstRetry      = 500 * time.Millisecond // of the client in a recovery
+	firstRetry      = 500 * time.Millisecond // of the client in a liveness test
 	longestRetry    = 2 * time.Second
 	maxWork         = 3_000_000
 	workPerCall     = 20 // a call costs about as much as so many points
@@ -291,7 +291,7 @@ func (c *cluster) recover(down []int, needsCommit bool, longest time.Duration) {
 	if !isRecovered {
 		c.recordWaiters(longest / 3)
 	}
-	c.record(event{Kind: "recovery_ends"})
+	c.record(event{Kind: "liveness_test_ends"})
 	if !isRecovered {
 		c.end("")
 	}

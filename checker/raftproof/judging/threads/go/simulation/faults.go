@@ -39,7 +39,7 @@ const (
 const longestPauseInLock = 300 * time.Millisecond
 
 // A throw is a kind of occasion for a fault. Its dice depend on the step, and on how often it has occurred in the step.
-// So they are the same after an unrelated fault is left out.
+// So they are the same after an unrelated fault is removed.
 type throw struct {
 	at           string
 	server, peer int
