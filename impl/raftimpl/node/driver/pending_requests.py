@@ -25,6 +25,10 @@ class ClientWrite(NamedTuple):
     command: msgspec.Raw
     request_id: str | None
 
+    @property
+    def size(self) -> int:
+        return len(self.command) + len(self.request_id or "")
+
 
 class ProposedBatch(NamedTuple):
     """A batch that has been proposed but not yet applied. `content` is the content of its log entry.
@@ -120,26 +124,36 @@ class PendingWrites:
             return None
         self._expire_queued()  # after a pause of the process, the timer may not have run yet
         writes: list[ClientWrite] = []
-        held: list[ClientWrite] = []
-        size = 0
-        limits = self._limits
-        latest_deadline = self._loop.time() + self._timing.request_timeout
-        while self._queued and max(len(writes), len(held)) < limits.batch_requests and size < limits.batch_bytes:
-            write = self._pop()
-            if write.future.done():  # it was abandoned
-                continue
-            write_size = len(write.command) + len(write.request_id or "")
-            if admit(write_size, latest_deadline - write.deadline):
-                writes.append(write)
-                size += write_size
-            else:
-                held.append(write)
-        self._put_back(held)
+        held = self._fill_batch(writes, admit, start=0)
+        if held == self._limits.batch_requests:
+            # Trying every write each time would be too slow, but a new small one, such as a lease renewal, must pass.
+            self._fill_batch(writes, admit, start=max(held, len(self._queued) - held))
         if not writes:
-            self._is_held = bool(held)
+            self._is_held = held > 0
             return None
         self._last_batch_at = self._loop.time()
         return self._add_batch(writes)
+
+    def _fill_batch(self, writes: list[ClientWrite], admit: Callable[[int, float], bool], start: int) -> int:
+        """Move admitted writes from position `start` of the queue to `writes`. Return how many were held instead."""
+        held: list[ClientWrite] = []
+        size = sum(write.size for write in writes)
+        latest_deadline = self._loop.time() + self._timing.request_timeout
+        self._queued.rotate(-start)
+        for _ in range(len(self._queued) - start):
+            if max(len(writes), len(held)) >= self._limits.batch_requests or size >= self._limits.batch_bytes:
+                break
+            write = self._pop()
+            if write.future.done():  # it was abandoned
+                continue
+            if admit(write.size, latest_deadline - write.deadline):
+                writes.append(write)
+                size += write.size
+            else:
+                held.append(write)
+        self._put_back(held)
+        self._queued.rotate(start)
+        return len(held)
 
     def _add_batch(self, writes: list[ClientWrite]) -> bytes:
         self._sequence += 1
@@ -189,7 +203,10 @@ class PendingWrites:
                     write.future.set_exception(result)
                 else:
                     write.future.set_result(result)
-        self._put_back([write for batch in overtaken for write in batch.writes])
+        if overtaken:
+            self._put_back([write for batch in overtaken for write in batch.writes])
+            # The writes that the throttle holds may be older than these, and must expire first.
+            self._queued = deque(sorted(self._queued, key=lambda write: write.deadline))
 
     def on_restored(self, latest: BatchNumber) -> None:
         """Handle a snapshot that may contain this server's batches up to `latest`. Their results are unknown."""

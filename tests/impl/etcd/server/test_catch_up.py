@@ -250,3 +250,42 @@ def test_the_throttle_holds_large_writes_and_lets_small_ones_pass(large_at: int,
         assert cluster[large_at].latest.backend.measurements().throttled_s > 0
 
     scenario()
+
+
+@on_machines
+async def test_the_throttle_ends_under_a_new_leader_that_never_reports(cluster: Machines) -> None:
+    await cluster.bootstrap(3)
+    cluster.node(0).comparison.announce_learner_rate((1.0, 1.0))
+    cluster.node(0).comparison.announce_learner_rate = lambda _: None  # the old leader keeps reporting that rate
+    cluster.node(1).transport.send_report = lambda *_: None  # like an earlier version
+    throttle = cluster.node(2).throttle
+    await until(lambda: throttle.learner_rate)
+    await cluster.lead(1)
+    await asyncio.sleep(2 * TIMING.election_timeout)
+    assert throttle.learner_rate is None
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("event", ["removed", "killed", "promoted"])
+def test_the_throttle_of_a_follower_ends_with_the_catch_up(event: str) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        cluster.limits = Limits(append_entries=1)
+        await cluster.bootstrap(2)
+        for _ in range(30):
+            await cluster[0].call(lambda api: api.write(Put(b"key", bytes(20_000))))
+        cluster.network.bytes_per_s["new"] = 60_000 / TIMING.election_timeout
+        member = await cluster.add("new")
+        joining = asyncio.create_task(cluster.join(member))
+        throttle = cluster.node(1).throttle
+        await until(lambda: throttle.learner_rate)
+        joining.cancel()
+        if event == "removed":
+            await cluster.remove(member.number)
+        elif event == "killed":
+            cluster.kill(member.number)
+        else:
+            await until(lambda: member.number in cluster.voters(0))
+        await until(lambda: throttle.learner_rate is None)
+
+    scenario()

@@ -1,6 +1,9 @@
 """How the catch-up throttle divides its budget between writes, and between servers."""
 
+import math
 from unittest.mock import Mock
+
+import pytest
 
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import Entry, Log
@@ -14,7 +17,7 @@ def log_of(length: int) -> Log:
     return Log(entries=(Entry(1, bytes(LARGE)),) * length)
 
 
-def throttle_for(bytes_per_s: int, entries_per_s: int) -> CatchUpThrottle:
+def throttle_for(bytes_per_s: float, entries_per_s: float) -> CatchUpThrottle:
     throttle = CatchUpThrottle(Mock(time=lambda: 0.0), Timing(), Raft(3), Mock())
     throttle.on_leader_report((bytes_per_s, entries_per_s), log_of(0))
     return throttle
@@ -52,4 +55,11 @@ def test_the_leaders_report_ends_the_throttle_at_once() -> None:
     throttle.on_round(log_of(1))
     throttle.on_leader_report(None, log_of(1))
     assert not throttle.holds_writes
+    assert throttle.admit(LARGE, waited_s=0)
+
+
+@pytest.mark.parametrize("rate", [0, -1, math.nan, math.inf, -math.inf])
+def test_an_absurd_rate_cannot_stop_all_writes(rate: float) -> None:
+    throttle = throttle_for(rate, rate)
+    throttle.on_round(log_of(1))
     assert throttle.admit(LARGE, waited_s=0)
