@@ -190,7 +190,9 @@ def require_authority(trusted: Any) -> None:
         if not lacks_basic_constraints(ssl.PEM_cert_to_DER_cert(trusted.public_bytes())):
             return
     problem = f"the trusted certificate '{subject_of(trusted.get_info())}' cannot sign others"
-    error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, f"{problem}: reissue it with basicConstraints=CA:TRUE")
+    # OpenSSL tries only the first authority with the right name and key, so adding the new one is not enough.
+    advice = "reissue it with basicConstraints=CA:TRUE, and remove the old one from the CA file"
+    error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, f"{problem}: {advice}")
     error.reason = "CERTIFICATE_VERIFY_FAILED"
     raise error
 

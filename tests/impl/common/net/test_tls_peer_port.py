@@ -148,6 +148,7 @@ def test_an_authority_needs_basic_constraints(certificates: Certificates, run: R
     run(fail_to_connect(refusing, refused) if event == CANNOT_CONNECT else fail_to_connect(refused, refusing))
     [line] = logs.of(event)
     assert line["error"].startswith("the trusted certificate 'commonName=unconstrained-ca' cannot sign others")
+    assert line["error"].endswith("remove the old one from the CA file")
 
 
 def test_a_certificate_that_is_trusted_itself_needs_no_basic_constraints(certificates: Certificates, run: Run) -> None:
