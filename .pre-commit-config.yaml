@@ -17,7 +17,7 @@ repos:
         name: mypy
         entry: .venv/bin/mypy
         language: system
-        files: ^(spec|impl|checker)/
+        files: ^(spec|impl|checker|examples/libraries)/
         pass_filenames: false
       - id: imports
         name: import-linter

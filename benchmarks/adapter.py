@@ -17,8 +17,8 @@ ROOT = Path(__file__).parent.parent
 
 COUNTING = """
 import os, sys
-from raftproof.judging.adapter import judge_adapter
-from raftproof.judging.adapter.process import AdapterProcess
+from {package} import judge_adapter
+from {package}.process import AdapterProcess
 steps = 0
 ask = AdapterProcess.ask
 def counting(self, request):
@@ -42,8 +42,11 @@ def run_python(checkout: Path, *arguments: str) -> str:
 def measure(checkout: Path, library: str, effort: float, adapter_options: list[str]) -> float:
     """Print and return the steps per CPU second."""
     options = ["--", *adapter_options] if adapter_options else []
-    adapter = shlex.split(run_python(checkout, "-m", "examples.libraries", library, "--build", *options))
-    steps, seconds = map(float, run_python(checkout, "-c", COUNTING, str(effort), *adapter).split())
+    has_old_layout = (checkout / "adapters/__main__.py").exists()
+    builder = "adapters" if has_old_layout else "examples.libraries"
+    program = COUNTING.format(package="raftproof.adapter" if has_old_layout else "raftproof.judging.adapter")
+    adapter = shlex.split(run_python(checkout, "-m", builder, library, "--build", *options))
+    steps, seconds = map(float, run_python(checkout, "-c", program, str(effort), *adapter).split())
     print(f"{checkout}: {steps:,.0f} steps in {seconds:.0f} CPU seconds, {steps / seconds:,.0f} per second", flush=True)
     return steps / seconds
 

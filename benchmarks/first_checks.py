@@ -31,9 +31,11 @@ SHORT_COMMANDS = (
 )
 
 
-def rules_option(mutant: str) -> str:
+def rules_option(mutant: str, checkout: Path = ROOT) -> str:
     """Return the option that passes a mutant as if it were a user's rules."""
-    return f"--rules raftproof.checking.raft.mutants:{MUTANTS[mutant].variant.__name__}"
+    has_old_layout = (checkout / "checker/raftproof/raft/__init__.py").exists()
+    package = "raftproof.raft" if has_old_layout else "raftproof.checking.raft"
+    return f"--rules {package}.mutants:{MUTANTS[mutant].variant.__name__}"
 
 
 def measure_bounds(unit_s: float) -> None:
@@ -75,7 +77,7 @@ def main() -> None:
         measure_mutants(unit_s, options.every)
     if "suite" in options.parts:
         now_s, _ = measure_check(ROOT, rules_option("vote-only-once"))
-        before_s, _ = measure_check(options.checkout, rules_option("vote-only-once"))
+        before_s, _ = measure_check(options.checkout, rules_option("vote-only-once", options.checkout))
         print(f"the complete suite takes {now_s:.0f} s instead of {before_s:.0f} s, a ratio of {now_s / before_s:.2f}")
     print(f"\n{machine()}")
 

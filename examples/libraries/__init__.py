@@ -1,1 +1,1 @@
-"""Adapters that connect other Raft libraries to the judges of raftproof: see README.md."""
+"""Case studies: adapters that connect other Raft libraries to the judges. Read README.md first, then `cli`."""

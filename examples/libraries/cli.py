@@ -29,7 +29,7 @@ NAME/adapter.toml; NAME/README.md lists them.
 EPILOG = """\
 examples:
   python -m examples.libraries etcd_raft
-  python -m examples.libraries etcd_raft --servers 5 --effort 0.1 -- -check-quorum
+  python -m examples.libraries etcd_raft --servers 5 -- -check-quorum
   python -m examples.libraries etcd_raft --check --terms 2 --writes 1 --crashes 1
   python -m examples.libraries etcd_raft --fault forget-vote --fail-fast
   python -m examples.libraries liferaft --only scripts
@@ -105,7 +105,7 @@ def print_libraries() -> None:
 
 
 def adapter_command(name: str, options: Sequence[str] | None, fault: str | None) -> list[str]:
-    """Build an adapter; return its command with options. None stands for those of its description."""
+    """Build an adapter, and return the command that starts it. Without `options`, use those in its adapter.toml."""
     description = describe(name)
     print(f"building {name} ({description.toolchain})", file=sys.stderr)
     command = [*build(name), *(description.options if options is None else options)]

@@ -1,7 +1,7 @@
 """Build a program in C, Go, Rust, Java, JavaScript or Python from pinned dependencies, into build/programs.
 
-Each build has two parts, and their failures mean different things. The download can fail on a correct tree
-(UnavailableError): a tool is missing, or there is no network. The compilation cannot (BuildError).
+A build first downloads and then compiles. A missing tool or a failed download raises UnavailableError, which is the
+machine's fault. A failed compilation raises BuildError, which means that our sources are wrong.
 
 The functions are cached, because tests ask for the same program many times. The tests and benchmarks also use them for
 programs that are not adapters, such as etcd.
@@ -47,7 +47,7 @@ class BuildError(RaftproofError):
 
 @cache
 def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
-    """Return the program of the C and C++ files in a directory, and of the kit. `flags` apply to all of them."""
+    """Compile a directory's C and C++ files together with the kit, and return the executable."""
     cpp_files = [*files_in(directory, "*.cc"), *files_in(directory, "*.cpp")]
     require_tools(directory, "cc", *(["c++"] if cpp_files else []))
     program = BUILD / directory.name
@@ -64,7 +64,7 @@ def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
 
 @cache
 def go_program(directory: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
-    """Return the program of a package of the Go module in a directory. `command` has the arguments of `go`."""
+    """Build one package of a Go module, and return the executable. `command` holds the arguments for `go`."""
     require_tools(directory, "go")
     program = BUILD / name
     list_flags = ("-test",) if command[0] == "test" else command[1:]  # tags and -modfile select the dependencies
@@ -76,7 +76,7 @@ def go_program(directory: Path, name: str, package: str = ".", command: tuple[st
 
 @cache
 def rust_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
-    """Return the program of the Cargo package in a directory."""
+    """Build the Cargo package in a directory, and return the executable."""
     require_tools(directory, "cargo")
     with locked(directory):
         download_in(directory, ["cargo", "fetch", "--locked", "--quiet"])
@@ -141,7 +141,7 @@ def files_in(directory: Path, pattern: str) -> list[str]:
 
 
 def packages_directory(pins: Path) -> Path:
-    """Return the directory for the packages that a file pins. Other versions get another one, so none is left over."""
+    """Return where to download the packages that a file pins. New pins get a new directory, without stale packages."""
     directory = BUILD / f"{pins.parent.name}-{zlib.crc32(pins.read_bytes()):08x}"
     directory.mkdir(exist_ok=True)
     return directory

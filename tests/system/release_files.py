@@ -10,13 +10,12 @@ from tempfile import TemporaryDirectory
 from zipfile import ZipFile
 
 from raftproof.common.version import __version__
+from raftproof.kit.projects import KITS, TEMPLATES, find_sources
 
 ROOT = Path(__file__).resolve().parents[2]
 
 PROJECTS = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT}
 SIBLINGS = {"raftspec": [], "raftimpl": ["raftspec"], "raftproof": ["raftimpl", "raftspec"]}
-
-BUNDLED_FILES = {"kit.h", "kit.go", "kit.js", "Server.java", "Cargo.lock", "adapter.c", "adapter.go", "adapter.md"}
 
 
 def read_wheel(directory: Path, name: str) -> tuple[list[str], str]:
@@ -36,13 +35,24 @@ def check_release_files(name: str) -> None:
     assert directories.keys() == {name, f"{stem}.dist-info"}, f"{name} must own only its package: {directories}"
     assert f"{stem}.dist-info/licenses/LICENSE" in files, f"{name} lacks the license"
     if name == "raftproof":
-        missing = BUNDLED_FILES - {Path(file).name for file in files}
-        assert not missing, f"{name} lacks kits, templates or documents: {missing}"
+        check_bundled_files("the wheel", files)
     with tarfile.open(ROOT / f"dist/{stem}.tar.gz") as sdist:
         sdist_metadata = sdist.extractfile(f"{stem}/PKG-INFO").read().decode()
+        if name == "raftproof":
+            check_bundled_files("the sdist", [file.removeprefix(f"{stem}/checker/") for file in sdist.getnames()])
     for metadata in (wheel_metadata, sdist_metadata):
         required = required_siblings(metadata)
         assert required == [f"{sibling}=={__version__}" for sibling in SIBLINGS[name]], f"{name} requires {required}"
+
+
+def check_bundled_files(archive: str, files: list[str]) -> None:
+    """An archive contains all documents and all sources of the kits and templates, but no build product or link."""
+    sources = [*find_sources(KITS), *TEMPLATES.glob("*.in"), *TEMPLATES.glob("*/adapter.toml")]
+    expected = {f"raftproof/kit/{path.relative_to(KITS)}" for path in sources}
+    expected |= {f"raftproof/cli/pages/{path.relative_to(ROOT / 'docs')}" for path in ROOT.glob("docs/**/*.md")}
+    bundled = {file for file in files if file.startswith(("raftproof/kit/", "raftproof/cli/pages/"))}
+    assert expected <= bundled, f"{archive} lacks {sorted(expected - bundled)}"
+    assert bundled <= expected, f"{archive} contains stray files: {sorted(bundled - expected)}"
 
 
 def check_clone(name: str) -> None:
