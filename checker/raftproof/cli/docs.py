@@ -1,42 +1,84 @@
-"""`raftproof docs`: print the documentation of the installed version."""
+"""`raftproof docs`: print or search the documentation of the installed version."""
 
+import re
+from collections import Counter
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
-from raftproof.common.errors import known_name
+from raftproof.common.errors import UsageError, known_name
 from raftproof.common.report.markdown_text import reflow_markdown
 from raftproof.common.report.wrapping import wrapped
+from raftproof.common.wording import counted
 
 BUNDLED_PAGES = Path(__file__).resolve().with_name("pages")
 """Where hatch_build.py puts the documentation in a wheel."""
 
 PAGES = BUNDLED_PAGES if BUNDLED_PAGES.is_dir() else BUNDLED_PAGES.parents[3] / "docs"
 
-PAGE = typer.Argument(metavar="[PAGE]", help="The page to print, such as guides/adapter. [default: list all pages]")
+MAX_FOUND_PAGES = 10
 
 
-def docs(page: Annotated[str | None, PAGE] = None) -> int:
+def docs(
+    page: Annotated[
+        str | None, o.argument("[PAGE]", "The page to print, such as guides/adapter. [default: list all pages]")
+    ] = None,
+    search: Annotated[
+        str | None, o.OUTPUT.option("TEXT", "List the pages that contain TEXT most often, ignoring case.")
+    ] = None,
+) -> int:
     """List the documentation pages, or print one as Markdown, wrapped to the terminal's width.
 
     Examples:
       raftproof docs
       raftproof docs guides/adapter | less
+      raftproof docs --search "joint consensus"
     """
     pages = {
         path.relative_to(PAGES).with_suffix("").as_posix(): path.read_text(encoding="utf-8")
         for path in sorted(PAGES.rglob("*.md"))
     }
-    if page is None:
-        width = max(map(len, pages))
-        for name, text in pages.items():
-            title = text.partition("# ")[2].partition("\n")[0]
-            typer.echo("\n".join(wrapped(title, f"{name:{width}}  ")))
-        return SUCCESS
-    # Comments and links name a page by its file.
-    name = page.partition("#")[0].removeprefix("docs/").removeprefix("../").removesuffix(".md")
-    name = known_name("page", name, pages, "raftproof docs lists all pages")
-    typer.echo(reflow_markdown(pages[name]), nl=False)
+    if search is not None:
+        if page is not None:
+            raise UsageError(f"unexpected argument {page!r}: to search for several words, put them in quotes")
+        print_matching_pages(pages, search)
+    elif page is None:
+        print_list({name: title_of(text) for name, text in pages.items()})
+    else:
+        # Comments and links name a page by its file.
+        name = page.partition("#")[0].removeprefix("docs/").removeprefix("../").removesuffix(".md")
+        name = known_name("page", name, pages, "raftproof docs lists all pages")
+        typer.echo(reflow_markdown(pages[name]), nl=False)
     return SUCCESS
+
+
+def print_matching_pages(pages: dict[str, str], search: str) -> None:
+    phrase = normalize(search)
+    if not phrase:
+        raise UsageError(f"invalid --search {search!r}: expected a word or a phrase")
+    matches = Counter({name: count for name, text in pages.items() if (count := normalize(text).count(phrase))})
+    if not matches:
+        typer.echo(f"No page contains {search!r}.")
+        return
+    best = matches.most_common(MAX_FOUND_PAGES)
+    print_list({name: f"{title_of(pages[name])} ({counted(count, 'match', 'matches')})" for name, count in best})
+    if len(matches) > len(best):
+        typer.echo(f"... and {counted(len(matches) - len(best), 'more page')}")
+
+
+def normalize(text: str) -> str:
+    """Remove the differences that a search ignores: case, line breaks, and Markdown's marks for code and emphasis."""
+    return " ".join(re.sub("[`*]", "", text).casefold().split())
+
+
+def title_of(text: str) -> str:
+    return text.partition("# ")[2].partition("\n")[0]
+
+
+def print_list(descriptions: dict[str, str]) -> None:
+    width = max(map(len, descriptions))
+    for name, description in descriptions.items():
+        typer.echo("\n".join(wrapped(description, f"{name:{width}}  ")))

@@ -74,7 +74,10 @@ def run_and_report_errors(arguments: list[str]) -> int:
         return USAGE_ERROR
     except Exception:
         traceback.print_exc()
-        print_error("internal error: please report it with the lines above")
+        print_error(
+            f"internal error in version {__version__}, so do not rely on this run: send your command and the lines "
+            "above to whoever provided your copy of raftproof"
+        )
         return INTERNAL_ERROR
 
 

@@ -26,6 +26,11 @@ class OptionGroup(NamedTuple):
         return typer.Option(*names, help=text, rich_help_panel=self.title)
 
 
+def argument(metavar: str, text: str) -> Any:
+    """Declare a positional argument."""
+    return typer.Argument(metavar=metavar, help=text)
+
+
 SUBJECT = OptionGroup("Rules and properties")
 CLUSTER = OptionGroup("Bounds on the cluster")
 EVENTS = OptionGroup("Bounds on the number of events")

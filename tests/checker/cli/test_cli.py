@@ -443,7 +443,7 @@ def test_an_internal_error_is_70_and_shows_where(
     code, _, err = run(SMALL, capsys)
     assert code == 70
     assert "RuntimeError: a bug" in err
-    assert "please report it" in err
+    assert "send your command and the lines above" in err
 
 
 WITH_FREQUENT_PROGRESS = """

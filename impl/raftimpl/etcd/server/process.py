@@ -124,7 +124,8 @@ def serve_and_log_errors(configuration: ServerConfiguration, build: Build) -> in
         is_unusable = isinstance(error, ConfigurationError | DiskError | OSError)
         return EXIT_UNUSABLE if is_unusable else EXIT_CONTRADICTION
     except Exception as error:  # the caller would print it without the queue, and might block instead of exiting
-        logger.error("internal error: please report it", error=repr(error), trace=traceback.format_exc())
+        message = "internal error: send this line to whoever provided your copy of raftproof"
+        logger.error(message, error=repr(error), trace=traceback.format_exc())
         return EXIT_CONTRADICTION
     return 0
 

@@ -73,7 +73,7 @@ def test_a_command_is_loaded_alone() -> None:
     assert done.returncode == 0
     loaded = done.stdout.splitlines()[-1].split()
     modules = {command.function.rpartition(".")[0] for command in COMMANDS.values()}
-    assert modules.intersection(loaded) == {"spec"}
+    assert modules.intersection(loaded) == {"prove.spec"}
 
 
 def test_commands_that_use_the_code_of_the_library_need_no_extra() -> None:
