@@ -38,13 +38,13 @@ def main(names: list[str]) -> None:
         if found is None:
             print(f"{name}: no safety violation at this effort", flush=True)
             continue
-        actions = [cause.deviation.first.rule for cause in found.causes]
+        actions = [cause.deviation.first.requirement for cause in found.causes]
         is_planted = mutant.action in actions or SAME_RULE.get(mutant.action or "") in found.guards
         right += is_planted
         wrong += bool(actions) and not is_planted
         unstated += not actions
-        causes = ", ".join(f"{cause.deviation.guard} ({cause.deviation.first.rule})" for cause in found.causes)
-        print(f"{name} ({mutant.action}): {found.symptom.rule}: {causes or 'no cause'}", flush=True)
+        causes = ", ".join(f"{cause.deviation.guard} ({cause.deviation.first.requirement})" for cause in found.causes)
+        print(f"{name} ({mutant.action}): {found.symptom.requirement}: {causes or 'no cause'}", flush=True)
     print(f"the planted action: {right}; another action: {wrong}; no cause: {unstated}")
 
 

@@ -31,7 +31,7 @@ PLAIN_MUTANTS = (
 )  # fmt: skip
 """The mutants that violate safety with nothing but elections, writes and crashes."""
 
-SHORT_STORY = 30
+SHORT_NARRATION = 30
 
 
 def find_failure(check: Callable[..., None], strategy: SearchStrategy[object], examples: int, number: int) -> str:
@@ -58,8 +58,8 @@ def measure_mutants(seeds: int) -> None:
         events = [report.partition("@example(")[2].count(";") + 1 for report in reports if report]
         print(f"{name}: found with {len(events)} of {seeds} seeds; events: {events}", flush=True)
         lengths += events
-    short = sum(length <= SHORT_STORY for length in lengths)
-    print(f"Mutants: {len(lengths)} of {seeds * len(PLAIN_MUTANTS)} tests failed, {short} with a short story.\n")
+    short = sum(length <= SHORT_NARRATION for length in lengths)
+    print(f"Mutants: {len(lengths)} of {seeds * len(PLAIN_MUTANTS)} tests failed, {short} with a short narration.\n")
 
 
 def check_handler(bug: str, delivery: Delivery) -> None:

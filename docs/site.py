@@ -21,9 +21,9 @@ from raftproof.cli.main import main, parser_of
 from raftproof.common.report.wrapping import DEFAULT_COLUMNS
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
-STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
+BEHAVIOUR = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
 SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:adapters|examples|impl|tests)/[^)]+)\)")
-FRAME = '<iframe class="story" src="{0}" title="{1}"></iframe>\n<p><a href="{0}">Open it in its own window</a></p>'
+FRAME = '<iframe class="behaviour" src="{0}" title="{1}"></iframe>\n<p><a href="{0}">Open it in its own window</a></p>'
 USE = re.compile(r"(?P<text>### (?:Check|Prove|Judge)\n.*?)(?P<example>```sh\n.*?```text\n.*?```\n)", re.DOTALL)
 TWO_COLUMNS = r"""<div class="use" markdown>
 <div markdown>
@@ -60,7 +60,7 @@ def on_post_build(config: Any) -> None:
     """Run the commands that write the embedded pages, and prepare the search."""
     write_offline_search(Path(config.site_dir))
     write_home_counterexample(read_readme(config), Path(config.site_dir))
-    for command, name in STORY.findall(Path(config.docs_dir, "design/behaviours.md").read_text(encoding="utf-8")):
+    for command, name in BEHAVIOUR.findall(Path(config.docs_dir, "design/behaviours.md").read_text(encoding="utf-8")):
         if main([*split_command(command), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
 
@@ -115,7 +115,7 @@ def on_page_markdown(markdown: str, page: Any, config: Any, **_: Any) -> str:
             return markdown + commands()
         case "design/behaviours.md":
             page.meta["hide"] = ["navigation", "toc"]
-            return STORY.sub(embed_story, markdown)
+            return BEHAVIOUR.sub(embed_behaviour, markdown)
         case "design/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "reference/python.md":
@@ -123,10 +123,10 @@ def on_page_markdown(markdown: str, page: Any, config: Any, **_: Any) -> str:
     return markdown
 
 
-def embed_story(story: re.Match[str]) -> str:
+def embed_behaviour(behaviour: re.Match[str]) -> str:
     """Show the page that a command writes, followed by the command without its output."""
-    command, _, _ = story[0].partition("```text")
-    return f"{FRAME.format(story[2], story[2])}\n\n{command}"
+    command, _, _ = behaviour[0].partition("```text")
+    return f"{FRAME.format(behaviour[2], behaviour[2])}\n\n{command}"
 
 
 def api(name: str) -> str:

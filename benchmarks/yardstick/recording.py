@@ -183,7 +183,7 @@ def record(schemata: Schemata, sample: Sequence[Mutant], effort: float, seed: in
     reproducible = [run for run, differs in compare_responses(schemata.command(), runs) if not differs]
     if not reproducible:
         raise UsageError("the adapter repeats none of its runs: expected the same responses to the same requests")
-    violated = frozenset(finding.rule for finding in judgement.findings if finding.kind in VIOLATIONS)
+    violated = frozenset(finding.requirement for finding in judgement.findings if finding.kind in VIOLATIONS)
     return Recording(reproducible, len(runs) - len(reproducible), violated, frozenset(judgement.deviation_counts))
 
 

@@ -80,7 +80,7 @@ def observe(adapter: BoundedAdapter, schedule: Schedule) -> tuple[list[Observati
     examples = {deviation.guard: deviation for executed in steps for deviation in executed.deviations}
     observations = []
     for symptom in dict.fromkeys(symptom for symptom, _ in deviation_symptoms(cluster)):
-        example = examples[symptom.rule]
+        example = examples[symptom.requirement]
         kind: FindingKind = "unsafe deviation" if example.is_unsafe else "other deviation"
         observations.append(Observation(symptom, kind, example.first.reason))
     if cluster.violation and (symptom := violation_symptom(run)):
@@ -89,7 +89,7 @@ def observe(adapter: BoundedAdapter, schedule: Schedule) -> tuple[list[Observati
 
 
 def observe_failure(symptom: Symptom, reason: str) -> Observation:
-    if symptom.rule == TIMELY_RESPONSES or ENDLESS_LOOP in reason:
+    if symptom.requirement == TIMELY_RESPONSES or ENDLESS_LOOP in reason:
         return Observation(symptom, "hang", reason)
     return Observation(symptom, "adapter error" if symptom.kind == "adapter" else "rejected", reason)
 
@@ -195,22 +195,24 @@ class Trials:
         observations, executed = observe(adapter, schedule)
         # A mutant skips some events and replaces others. The library must also pass the schedule that results.
         for control in (schedule, executed):
-            observations = [seen for seen in observations if seen.symptom.rule not in self._broken_rules(control)]
+            observations = [
+                seen for seen in observations if seen.symptom.requirement not in self._broken_rules(control)
+            ]
         findings = []
         for symptom, kind, detail in observations:
             shortened = detail.replace(adapter.name, "the adapter")[:MAX_DETAIL_CHARACTERS]
-            findings.append(MutantFinding(kind, symptom.rule, shortened, stage, self._is_familiar(symptom)))
+            findings.append(MutantFinding(kind, symptom.requirement, shortened, stage, self._is_familiar(symptom)))
         return min(findings, key=lambda finding: finding.rank, default=None)
 
     def _broken_rules(self, schedule: Schedule) -> set[str]:
         """Return the rules that the unmutated library breaks on a schedule."""
         if schedule not in self._unmutated_rules:
             observations, _ = observe(self._unmutated, schedule)
-            self._unmutated_rules[schedule] = {seen.symptom.rule for seen in observations}
+            self._unmutated_rules[schedule] = {seen.symptom.requirement for seen in observations}
         return self._unmutated_rules[schedule]
 
     def _is_familiar(self, symptom: Symptom) -> bool:
-        return symptom.deviation in self._recording.deviations or symptom.rule in self._recording.violated_rules
+        return symptom.deviation in self._recording.deviations or symptom.requirement in self._recording.violated_rules
 
 
 def write_accepted_deviations(baseline: Path, kinds: Iterable[DeviationKind]) -> None:

@@ -41,7 +41,7 @@ def test_a_rejected_adapter_fails_the_test(judge: Judge) -> None:
 def test_the_fixture_accepts_correct_go_programs(judge: Judge) -> None:
     supported_go()
     assert judge.threads(ROOT / "checker/raftproof/kit/templates/go_threads", runs=3, workers=1).checked == 3
-    assert "snapshots: excluded by the options" in judge.lab(LAB, part="C", runs=3, workers=1).left_out
+    assert "snapshots: excluded by the options" in map(str, judge.lab(LAB, part="C", runs=3, workers=1).skipped)
     assert judge.course(LAB, runs=1, workers=1).checked
 
 

@@ -50,7 +50,7 @@ def test_the_home_page_shows_the_three_uses_and_a_counterexample_to_step_through
         assert verdict in output
     assert home.evaluate("scrollY") == 0, "the embedded page must not scroll its parent"
     assert home.evaluate("document.documentElement.scrollWidth") <= width
-    frame = home.locator("iframe.story")
+    frame = home.locator("iframe.behaviour")
     frame.scroll_into_view_if_needed()  # Chromium does not render a frame that is off the screen
     counterexample = frame.element_handle().content_frame()
     assert counterexample is not None

@@ -14,7 +14,7 @@ from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, join_lines, requirement_text
 
 UNSAFE_MEANS = (
-    "An unsafe deviation breaks a rule that the safety proof needs, so a longer run may violate a property. "
+    "An unsafe deviation skips a check that the safety proof needs, so a longer run may violate a property. "
     "To accept an unsafe deviation, pass its exact name to --allow."
 )
 
@@ -26,7 +26,7 @@ class Violation:
     Attributes:
         where: The number of the event, and its line.
         event: A description of the event.
-        rule: The property or the action of the specification that the event violates.
+        requirement: The property or the action of the specification that the event violates.
         reason: The guard that is false.
         before: The known state before the event.
         after: The state or result that the event reports.
@@ -34,7 +34,7 @@ class Violation:
 
     where: str
     event: str
-    rule: str
+    requirement: str
     reason: str
     before: Mapping[str, Any] = field(default_factory=dict)
     after: Mapping[str, Any] = field(default_factory=dict)
@@ -43,25 +43,25 @@ class Violation:
 def unmet_requirement(violation: Violation) -> str | None:
     """Return what the violated action requires, or None if the reason is not simply a false guard."""
     quoted = re.fullmatch(r'the guard "(.*)" is false', violation.reason)
-    return requirement_text(violation.rule, quoted[1]) if quoted else None
+    return requirement_text(violation.requirement, quoted[1]) if quoted else None
 
 
 def deviation_text(violation: Violation, subject: str) -> str:
     """Return a sentence that says how `subject`, such as "server 2", deviates from the specification."""
     if requirement := unmet_requirement(violation):
         return f"{subject} deviates from the specification: {requirement}."
-    return f"{subject} deviates from the specification ({violation.rule}): {violation.reason}."
+    return f"{subject} deviates from the specification ({violation.requirement}): {violation.reason}."
 
 
 def violation_text(violation: Violation) -> str:
-    """Return a sentence that says which rule an event violates, and why."""
+    """Return a sentence that says which requirement an event violates, and why."""
     if requirement := unmet_requirement(violation):
         return f"This violates the specification: {requirement}."
     # Advice gets no parenthesis or full stop, because it may end with an option to copy, such as "--initial 0".
     reason, _, advice = violation.reason.partition("; ")
     if ": " in reason:
-        return f"This violates {violation.rule} ({reason})" + (f"; {advice}" if advice else ".")
-    return f"This violates {violation.rule}: {violation.reason}"
+        return f"This violates {violation.requirement} ({reason})" + (f"; {advice}" if advice else ".")
+    return f"This violates {violation.requirement}: {violation.reason}"
 
 
 @dataclass(frozen=True)
@@ -134,15 +134,16 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
     return f"{summary}, but {'; '.join(gaps)}" if gaps else summary
 
 
-class Doubt(NamedTuple):
+class OpenCondition(NamedTuple):
     """A part of the input that was skipped, or a guess that was made about the input.
 
-    A doubt is an open condition, which makes the verdict inconclusive. If the user allows the doubt, it is only a gap.
+    A condition is an open condition, which makes the verdict inconclusive. If the user allows the condition, it is only
+    a gap.
 
     Attributes:
         name: The name that `--allow` takes.
         text: A clause such as "the field :revision was ignored".
-        advice: The case in which the user can accept the doubt, as a clause that starts with "if".
+        advice: The case in which the user can accept the condition, as a clause that starts with "if".
     """
 
     name: str
@@ -150,16 +151,18 @@ class Doubt(NamedTuple):
     advice: str
 
 
-def open_doubts(doubts: Iterable[Doubt], allow: Collection[str]) -> tuple[str, ...]:
-    """Return an open condition, with advice, for each doubt that the user has not allowed."""
+def describe_unallowed(allowable: Iterable[OpenCondition], allow: Collection[str]) -> tuple[str, ...]:
+    """Return an open condition, with advice, for each condition that the user has not allowed."""
     return tuple(
-        f"{doubt.text}; {doubt.advice}, add --allow {doubt.name}" for doubt in doubts if doubt.name not in allow
+        f"{condition.text}; {condition.advice}, add --allow {condition.name}"
+        for condition in allowable
+        if condition.name not in allow
     )
 
 
-def allowed_doubts(doubts: Iterable[Doubt], allow: Collection[str]) -> tuple[str, ...]:
-    """Return a gap for each doubt that the user has allowed."""
-    return tuple(doubt.text for doubt in doubts if doubt.name in allow)
+def describe_allowed(allowable: Iterable[OpenCondition], allow: Collection[str]) -> tuple[str, ...]:
+    """Return a gap for each condition that the user has allowed."""
+    return tuple(condition.text for condition in allowable if condition.name in allow)
 
 
 @dataclass(frozen=True)
@@ -237,8 +240,8 @@ class Judgement(BaseResult):
     def unsafe(self) -> tuple[Deviation, ...]:
         """The unsafe deviations from the specification.
 
-        A deviation is unsafe if Raft's safety proof relies on the broken rule. Unsafe deviations are listed here even
-        if you tolerate them with the `allow` option.
+        A deviation is unsafe if Raft's safety proof relies on the guard that is false. Unsafe deviations are listed
+        here even if you tolerate them with the `allow` option.
         """
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 

@@ -46,7 +46,7 @@ class ProjectLanguage(NamedTuple):
 PYTEST_SECTION = """\
 ## Test it with pytest
 
-`test_adapter.py` tests the library in your own process, within seconds. A failure prints a short story and an
+`test_adapter.py` tests the library in your own process, within seconds. A failure prints a short run and an
 `@example` to paste, and `pytest --pdb` stops where the library raises an exception.
 
 ```sh

@@ -24,10 +24,10 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
             yield from wrapped(_note_text(note, narration), f"{DETAIL_INDENT}✗ ")
 
 
-def story_lines(narration: Narration, max_steps: int, columns: int, is_brief: bool) -> Iterator[str]:
-    """Yield the steps of a finding. A long story keeps its faulty steps, and its steps around each heading and the end.
+def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief: bool) -> Iterator[str]:
+    """Yield the steps of a finding. A long run keeps its faulty steps, and those around each heading and the end.
 
-    A brief story only names the faults of a step, and omits its exact input.
+    A brief narration only names the faults of a step, and omits its exact input.
     """
     steps = narration.steps
     landmarks = [at for at, step in enumerate(steps) if step.notes or step.heading] + [len(steps) - 1]

@@ -1,4 +1,4 @@
-"""Test a whole cluster: run one schedule under the oracle, and tell the story of a failure."""
+"""Test a whole cluster: run one schedule under the oracle, and narrate a failure."""
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
@@ -22,10 +22,10 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     shrunk_reproduction,
     violation_symptom,
 )
-from raftproof.judging.adapter.suite.capability_checks import doubtful_features, failed_trials
+from raftproof.judging.adapter.suite.capability_checks import failed_trials, suspect_features
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
-from raftproof.judging.report.text import story_block
+from raftproof.judging.report.text import narration_block
 from raftproof.kit import Cluster, Host, Server
 from raftproof.narration.steps_text import SEE_THE_PAGE
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
@@ -58,7 +58,7 @@ def assert_follows_raft(
 
     Every step must be allowed by the specification, keep the safety properties, and meet the promised duties: those
     that the server's `promises` returns, and the common ones in docs/reference/duties.md. After the faults of
-    a random schedule, the cluster must recover. A failure shows the shrunk schedule as a story, names its cause, and
+    a random schedule, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause, and
     ends with an `@example` that repeats it.
 
     Args:
@@ -70,7 +70,7 @@ def assert_follows_raft(
 
     Raises:
         AssertionError: The cluster has violated a property, deviated from the specification, or stalled.
-        Exception: If your server raises an exception, that exception is raised again, with the story as a note. So
+        Exception: If your server raises an exception, that exception is raised again, with the steps as a note. So
             `pytest --pdb` stops in your code.
         UsageError: An argument is invalid.
 
@@ -102,11 +102,11 @@ def assert_follows_raft(
         if isinstance(schedule, WrittenSchedule):
             note_skipped_events(schedule, run)
         return
-    report = symptom.rule
+    report = symptom.requirement
     if isinstance(schedule, WrittenSchedule):
-        report = story(run, symptom)
+        report = narrate(run, symptom)
     elif is_reported():
-        report = shrunk_story(adapter, run, symptom, schedule)
+        report = shrink_and_narrate(adapter, run, symptom, schedule)
     # The cluster is not closed, so that a debugger finds the servers as they were. The next run closes it.
     if symptom.kind == "panic" and adapter.error is not None:
         adapter.error.add_note(report)
@@ -131,7 +131,7 @@ def symptoms_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Itera
         yield violation
     examples = run.cluster.deviations
     deviations = [symptom for symptom, _ in deviation_symptoms(run.cluster)]
-    for symptom in sorted(deviations, key=lambda symptom: not examples[symptom.rule].is_unsafe):
+    for symptom in sorted(deviations, key=lambda symptom: not examples[symptom.requirement].is_unsafe):
         if symptom.deviation and not is_accepted(symptom.deviation, allowed):
             yield symptom
 
@@ -140,11 +140,11 @@ def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequen
     """Fail if the run has cast doubt on a declared feature, and the feature has no effect even without faults."""
     __tracebackhide__ = True
     cluster = run.cluster
-    features = doubtful_features(cluster.can, cluster.duties.counts)
+    features = suspect_features(cluster.can, cluster.duties.counts)
     for schedule in failed_trials(adapter, cluster.setup, cluster.can, features):
         trial = replay(adapter, schedule)
         for symptom in symptoms_of(trial, allowed):
-            raise AssertionError(f"a declared feature has no effect: {story(trial, symptom)}")
+            raise AssertionError(f"a declared feature has no effect: {narrate(trial, symptom)}")
 
 
 def require_complete(run: FinishedRun) -> None:
@@ -175,22 +175,22 @@ def note_skipped_events(schedule: WrittenSchedule, run: FinishedRun) -> None:
         GAPS[f"these events of a script were not possible: {listed_briefly(skipped)}"] = None
 
 
-def shrunk_story(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
-    """Shrink a failed run, and return its story with a script that repeats it."""
+def shrink_and_narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
+    """Shrink a failed run, and return its narration with a script that repeats it."""
     error = adapter.error
     found = reproduction_of(plainest_run(adapter, run, symptom, schedule), symptom, REPLAY)
     found = shrunk_reproduction(adapter, found, MAX_SHRINKING_REQUESTS, must_stop=lambda: False)
     example = as_script(adapter, found.saved.schedule)
-    # The story is told from the script itself, which shows that the script fails when it is pasted.
+    # The narration comes from the script itself, which shows that the script fails when it is pasted.
     short_run = example.run(adapter)
     # Hypothesis calls a test flaky if it raises an exception at another line than before.
     is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
     if is_alike and schedule_showing(short_run, symptom):
         told = violation_symptom(short_run) or symptom  # shrinking a deviation may have turned it into a violation
-        return "\n".join([story(short_run, told), *example_lines(repr(example), RandomSchedule)])
+        return "\n".join([narrate(short_run, told), *example_lines(repr(example), RandomSchedule)])
     adapter.error = error
     warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
-    return "\n".join([story(run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
+    return "\n".join([narrate(run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
 
 
 def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> FinishedRun:
@@ -206,13 +206,13 @@ def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
     return with_default_seed if schedule_showing(with_default_seed, symptom) else run
 
 
-def story(run: FinishedRun, symptom: Symptom) -> str:
+def narrate(run: FinishedRun, symptom: Symptom) -> str:
     """Return a failure as `raftproof judge adapter` tells it. pytest itself shows the traceback of an exception."""
     found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
     shown = shown_reproduction(found, judgement_of_replay(run, ()))
     shown = replace(shown, rows=[row for row in shown.rows if row.label not in ROWS_OF_A_SUITE], traceback=())
     if symptom.kind == "deviation":
-        deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.rule)
-        rows = [*shown.rows, advice_row(symptom.rule, deviation.is_unsafe)]
+        deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.requirement)
+        rows = [*shown.rows, advice_row(symptom.requirement, deviation.is_unsafe)]
         shown = replace(shown, reason=explanation_of(deviation), rows=rows)
-    return "\n".join(line.removesuffix(SEE_THE_PAGE) for line in story_block("", shown, [], report_columns()))
+    return "\n".join(line.removesuffix(SEE_THE_PAGE) for line in narration_block("", shown, [], report_columns()))

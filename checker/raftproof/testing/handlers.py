@@ -117,7 +117,7 @@ def objections_to(step: HandledMessage) -> Iterator[Objection]:
     except MalformedStepError as error:
         raise UsageError(f"invalid step: server {error}") from None
     if violation is not None:
-        yield Objection(f"{violation.rule} is violated", violation.reason)
+        yield Objection(f"{violation.requirement} is violated", violation.reason)
     for deviation in sorted(oracle.step_deviations, key=lambda deviation: not deviation.is_unsafe):
         title = f"{'unsafe' if deviation.is_unsafe else 'harmless'} deviation: {deviation.guard}"
         yield Objection(title, explanation_of(deviation), deviation.guard, deviation.is_unsafe)

@@ -18,15 +18,15 @@ def test_a_server_that_abstains_still_loses_a_committed_entry() -> None:
     """Replay the counterexample from its address in the explorer, which needs no search."""
     system, properties = lost_disks.ABSTAINS, lost_disks.PROPERTIES
     explorer = Explorer(system, properties, narrator_for(system, properties))
-    story = explorer.page("0i0.m0.m2.1i0.m6.2i0.m4.m8.m7", is_live=False).narration
-    assert story.title == "Step 9 breaks Leader Completeness"
-    assert [story.sentence(step) for step in story.steps[4:8]] == [
+    narration = explorer.page("0i0.m0.m2.1i0.m6.2i0.m4.m8.m7", is_live=False).narration
+    assert narration.title == "Step 9 breaks Leader Completeness"
+    assert [narration.sentence(step) for step in narration.steps[4:8]] == [
         "s2 votes for s1 in term 2",
         "s2 loses its disk and restarts under its old id",
         "s2 stores entry 1 from s0",
         "s0 commits entry 1 after an acknowledgement from s2",
     ]
-    assert not any("flow" in change for change in story.steps[-1].changes)
+    assert not any("flow" in change for change in narration.steps[-1].changes)
 
 
 @pytest.mark.thorough

@@ -135,7 +135,7 @@ def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> N
     assert first == second == afterwards
 
 
-def test_the_story_names_the_call_that_was_counted_as_a_vote(language: str, tmp_path: Path) -> None:
+def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, tmp_path: Path) -> None:
     events = (
         ClusterEvent(1, "timeout", "1"),
         ClusterEvent(2, "unreachable", "1", member="3"),

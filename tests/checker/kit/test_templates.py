@@ -23,7 +23,7 @@ def test_a_template_is_accepted(language: str) -> None:
     judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), effort=0.03, workers=1)
     assert judgement.is_accepted, str(judgement)
     assert "script figure-8" in [part.name for part in judgement.sampled]
-    assert not [reason for reason in judgement.left_out if "figure-8" in reason]
+    assert not [reason for reason in map(str, judgement.skipped) if "figure-8" in reason]
     answers = {question.name: question.answer for question in judgement.questions}
     assert answers["unsynced"] == "yes"
 

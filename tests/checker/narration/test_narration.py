@@ -1,4 +1,4 @@
-"""The terminal, JSON and the page tell the same story: which entry is lost, and which step is the cause."""
+"""The terminal, JSON and the page agree: which entry is lost, and which step is the cause."""
 
 import json
 from dataclasses import replace

@@ -139,7 +139,7 @@ def test_a_failure_that_does_not_repeat_is_still_reported() -> None:
     assert "Is the server deterministic?" in (first_report(FailsOnce, examples=3) or "")
 
 
-def test_a_server_that_is_wrong_from_its_start_gets_a_story_and_a_script() -> None:
+def test_a_server_that_is_wrong_from_its_start_gets_a_narration_and_a_script() -> None:
     class BornLeader(TEMPLATE):
         def state(self):
             return super().state() | {"role": "leader"}

@@ -1,6 +1,6 @@
 """A live quorum elects a leader, also if the server with the best log is not a voter.
 
-Each story leads a cluster into a state in which an earlier version of the core elected nobody.
+Each scenario leads a cluster into a state in which an earlier version of the core elected nobody.
 """
 
 import json
@@ -121,7 +121,7 @@ def lose_end_of_joint_removal(cluster: Cluster) -> list[int]:
     return [0, 1]
 
 
-class Story(NamedTuple):
+class Scenario(NamedTuple):
     """A way into a deadlock of `old_rules`. `tell` returns the servers that still run."""
 
     servers: int
@@ -129,31 +129,31 @@ class Story(NamedTuple):
     old_rules: type[Raft]
 
 
-STORIES = {
-    "promotion": Story(3, lose_promotion, NEVER_AS_LEARNER),
-    "promotion among five": Story(5, lose_promotion, NEVER_AS_LEARNER),
-    "joint promotion": Story(3, lose_joint_promotion, NEVER_AS_LEARNER),
-    "removal": Story(1, lose_removal, NEVER_AS_REMOVED),
-    "joint removal": Story(1, lose_end_of_joint_removal, NEVER_AS_REMOVED),
+SCENARIOS = {
+    "promotion": Scenario(3, lose_promotion, NEVER_AS_LEARNER),
+    "promotion among five": Scenario(5, lose_promotion, NEVER_AS_LEARNER),
+    "joint promotion": Scenario(3, lose_joint_promotion, NEVER_AS_LEARNER),
+    "removal": Scenario(1, lose_removal, NEVER_AS_REMOVED),
+    "joint removal": Scenario(1, lose_end_of_joint_removal, NEVER_AS_REMOVED),
 }
 
 with_and_without_pre_vote = pytest.mark.parametrize("pre_vote", [False, True])
 
 
 @with_and_without_pre_vote
-@pytest.mark.parametrize("story", STORIES.values(), ids=STORIES)
-def test_the_survivors_commit_a_write(story: Story, pre_vote: bool) -> None:
-    cluster = Cluster(Raft(story.servers, spares=1, pre_vote=pre_vote))
-    assert cluster.recovers(story.tell(cluster))
+@pytest.mark.parametrize("scenario", SCENARIOS.values(), ids=SCENARIOS)
+def test_the_survivors_commit_a_write(scenario: Scenario, pre_vote: bool) -> None:
+    cluster = Cluster(Raft(scenario.servers, spares=1, pre_vote=pre_vote))
+    assert cluster.recovers(scenario.tell(cluster))
 
 
 @with_and_without_pre_vote
-@pytest.mark.parametrize("story", STORIES.values(), ids=STORIES)
-def test_an_upgrade_frees_a_cluster_that_is_stuck(story: Story, pre_vote: bool) -> None:
-    cluster = Cluster(story.old_rules(story.servers, spares=1, pre_vote=pre_vote))
-    live = story.tell(cluster)
+@pytest.mark.parametrize("scenario", SCENARIOS.values(), ids=SCENARIOS)
+def test_an_upgrade_frees_a_cluster_that_is_stuck(scenario: Scenario, pre_vote: bool) -> None:
+    cluster = Cluster(scenario.old_rules(scenario.servers, spares=1, pre_vote=pre_vote))
+    live = scenario.tell(cluster)
     assert not cluster.recovers(live)
-    cluster.raft = Raft(story.servers, spares=1, pre_vote=pre_vote)
+    cluster.raft = Raft(scenario.servers, spares=1, pre_vote=pre_vote)
     for server in live:
         cluster.restart(server)
     assert cluster.recovers(live)

@@ -73,7 +73,7 @@ def self_check_answers(command: Sequence[str]) -> set[str]:
 def violated(judgement: AdapterJudgement | AdapterResult) -> set[str]:
     """Return the violated safety properties."""
     symptoms = (each.symptom for finding in judgement.findings for each in finding.reproductions)
-    return {symptom.rule for symptom in symptoms if symptom.kind == "safety"}
+    return {symptom.requirement for symptom in symptoms if symptom.kind == "safety"}
 
 
 def assert_accepted_but_for_stalled_elections(judgement: AdapterJudgement) -> None:

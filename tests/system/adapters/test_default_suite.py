@@ -34,7 +34,7 @@ def test_raft_rs_is_accepted_with_the_workarounds() -> None:
 def has_both_safety_bugs(judgement: AdapterJudgement) -> bool:
     reproductions = [each for finding in judgement.findings for each in finding.reproductions]
     violations = [each for each in reproductions if each.symptom.kind == "safety"]
-    causes = {(each.symptom.rule, guard) for each in violations for guard in each.guards}
+    causes = {(each.symptom.requirement, guard) for each in violations for guard in each.guards}
     commits_too_early = "commit-without-a-quorum" in {guard for _, guard in causes}
     return commits_too_early and ("Election Safety", "lead-without-a-quorum") in causes
 

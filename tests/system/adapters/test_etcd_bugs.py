@@ -141,7 +141,7 @@ def test_a_lease_outlasts_the_next_election_without_clock_drift(library: str) ->
         old = tick_until_elected(cluster, "123")
         tick_until_elected(cluster, "123".replace(old, ""))
         cluster.execute_at("read", old)
-        return cluster.violation is not None and cluster.violation.rule == "Linearizable Reads"
+        return cluster.violation is not None and cluster.violation.requirement == "Linearizable Reads"
 
     with closing(AdapterProcess(adapter(library, *DEFAULTS, "-lease-reads"))) as process:
         discover(is_read_stale, of=20)  # the seed draws the election timeouts

@@ -40,7 +40,7 @@ def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
         if cluster.violation is None:
             return "inconclusive", str(error)
     if cluster.violation is not None:
-        return "reject", cluster.violation.rule
+        return "reject", cluster.violation.requirement
     guards = ", ".join(cluster.validator.deviations)
     return "deviates" if guards else "accept", guards
 

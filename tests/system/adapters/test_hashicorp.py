@@ -41,7 +41,7 @@ def half_written_vote() -> Path:
 def test_a_saved_schedule_shows_its_bug(name: str) -> None:
     rule, function = BUGS[name]
     found = replay_threads(FOLDER, FOLDER / f"reproductions/{name}.json").findings[0].main
-    assert found.symptom.rule == rule
+    assert found.symptom.requirement == rule
     assert any(function in each.event.place for each in found.shown_steps)
 
 

@@ -5,7 +5,7 @@ import pytest
 from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.protocol import StoppedError
-from raftproof.judging.adapter.reproductions import reproduction as reproductions
+from raftproof.judging.adapter.reproductions import reproduction
 from raftproof.oracle.steps import PreVote
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
@@ -30,7 +30,7 @@ KNOWN_FAILURES = (
 # With the judge
 
 
-def is_known_bug(found: reproductions.Reproduction) -> bool:
+def is_known_bug(found: reproduction.Reproduction) -> bool:
     """Return whether a schedule shows one of the bugs that the tests below reproduce without the judge."""
     symptom = found.symptom
     if symptom.kind == "panic":
@@ -38,7 +38,7 @@ def is_known_bug(found: reproductions.Reproduction) -> bool:
     if (symptom.kind, symptom.detail) == ("stall", "election"):
         leaders = (step for step in found.saved.trace if step.state.role == "leader")
         return any(step.state.configuration and step.server not in step.state.configuration.voters for step in leaders)
-    return not KNOWN_GUARDS.isdisjoint({symptom.rule, *found.guards})
+    return not KNOWN_GUARDS.isdisjoint({symptom.requirement, *found.guards})
 
 
 def test_the_adapter_passes_the_self_check() -> None:

@@ -92,8 +92,8 @@ def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, .
     command = adapter(library, *options)
     # The effort limits only the probes, which this test does not need.
     judgement = judge_adapter(command, only=["scripts"], effort=0.001, allow=KNOWN_NEGLECTS[library], workers=1)
-    [finding] = (finding for finding in judgement.findings if finding.rule != "campaign-before-the-write")
-    assert finding.rule == "Log Matching"
+    [finding] = (finding for finding in judgement.findings if finding.requirement != "campaign-before-the-write")
+    assert finding.requirement == "Log Matching"
     assert "lead-before-the-write" in finding.main.guards
     assert "does not vote" not in str(adapter_report(judgement).findings[0].main.sentences)
 

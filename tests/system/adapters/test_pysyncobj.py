@@ -171,7 +171,7 @@ def lead_elsewhere(cluster: ScriptedCluster) -> None:
 def test_the_judge_notices_the_late_answer() -> None:
     with scripted(command(NEW), "12345") as cluster:
         late_answer(cluster)
-        assert first_fault(cluster).rule == "HandleAcknowledgement"
+        assert first_fault(cluster).requirement == "HandleAcknowledgement"
         assert "its match index for 2 is 1, but 2 has acknowledged 0" in first_fault(cluster).reason
 
 

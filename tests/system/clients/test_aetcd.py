@@ -14,7 +14,7 @@ from tests.system.clients.conftest import Place
 
 aetcd = pytest.importorskip("aetcd", reason="aetcd is not installed")
 
-Story = Callable[[Any], Awaitable[None]]
+Scenario = Callable[[Any], Awaitable[None]]
 
 
 async def get_and_put(client: Any) -> None:
@@ -114,7 +114,7 @@ async def errors(client: Any) -> None:
     assert await client.get(b"k") is None
 
 
-STORIES = [get_and_put, replace, transaction, watch, watch_from_a_revision, lease, lock, members_and_status, errors]
+SCENARIOS = [get_and_put, replace, transaction, watch, watch_from_a_revision, lease, lock, members_and_status, errors]
 
 
 async def first(events: Any, count: int) -> Any:
@@ -125,12 +125,12 @@ async def first(events: Any, count: int) -> Any:
             return
 
 
-@pytest.mark.parametrize("story", STORIES, ids=lambda story: story.__name__)
-def test_aetcd(story: Story, place: Place) -> None:
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)
+def test_aetcd(scenario: Scenario, place: Place) -> None:
     async def told() -> None:
         async with asyncio.timeout(30), aetcd.Client(host=place.host, port=place.port, timeout=10) as client:
             await client.delete_range(b"\0", b"\0")
-            await story(client)
+            await scenario(client)
 
     asyncio.run(told())
 

@@ -243,7 +243,7 @@ def shown_entry(entry: core.Entry) -> ShownEntry:
 
 
 def narrator_for(system: System, properties: Sequence[Property]) -> Narrator:
-    """Return the narrator for the system in a model file. If `raft_system` built it, the story is told as Raft's."""
+    """Return the narrator for the system in a model file. If `raft_system` built it, it is narrated as Raft's."""
     process = system.processes[0]
     if isinstance(process, RaftProcess) and isinstance(system.constraint, BoundsConstraint):
         return RaftNarrator(process.bounds, properties=properties)

@@ -22,7 +22,7 @@ from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.judging.history import UNKNOWN, HistoryJudgement
 from raftproof.judging.history.catalogue import FORMATS, MODELS
 from raftproof.judging.history.formats.folders import find_runs
-from raftproof.judging.history.gaps import DOUBT_NAMES
+from raftproof.judging.history.gaps import CONDITION_NAMES
 from raftproof.judging.history.judge import EXPLANATION_PHASE, MAX_CONFIGURATIONS, judge_history
 from raftproof.judging.history.loading import ValueText
 from raftproof.judging.history.models.transactions import ISOLATION_LEVELS
@@ -44,7 +44,7 @@ FORMAT = HISTORY.option(
 INDEPENDENT = HISTORY.flag("Treat values as [key value] pairs, as in Jepsen's independent tests. [default: detected]")
 ALLOW = HISTORY.option(
     "NAME",
-    f"Give a verdict although a part of the history was not checked (repeatable): {', '.join(DOUBT_NAMES)}. An "
+    f"Give a verdict although a part of the history was not checked (repeatable): {', '.join(CONDITION_NAMES)}. An "
     "inconclusive report says which name applies.",
 )
 MODEL = STORE.option(

@@ -123,7 +123,7 @@ def judge_adapter(
         >>> import sys
         >>> buggy = [sys.executable, "-m", "raftproof.judging.adapter.reference", "--mutant", "commit-old-terms"]
         >>> judgement = judge_adapter(buggy, only=["scripts"], servers=5, workers=1)
-        >>> [(finding.rule, *finding.main.guards) for finding in judgement.findings]
+        >>> [(finding.requirement, *finding.main.guards) for finding in judgement.findings]
         [('Leader Completeness', 'commit-of-old-terms')]
     """
     started = time.monotonic()
@@ -313,7 +313,7 @@ def judgement_of_replay(
         assumptions=cluster.validator.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         open_conditions=(*errors, *lacking_requests(cluster.unsupported)),
-        deviations=deviations_of(cluster.deviations, counts, {found.symptom.rule for found in reproductions}),
+        deviations=deviations_of(cluster.deviations, counts, {found.symptom.requirement for found in reproductions}),
         findings=tuple(findings),
         queue_steps=cluster.validator.queue_steps,
         deviation_counts=dict(counts),

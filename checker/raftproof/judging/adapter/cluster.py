@@ -492,11 +492,11 @@ class AdapterCluster:
             case "fail":
                 self.failed.add(server)
 
-    def _fail(self, rule: str, reason: str) -> None:
+    def _fail(self, requirement: str, reason: str) -> None:
         last = self.executed[-1]
         event = describe_event(last.event, last.message)
         self.violation = self.violation or Violation(
-            f"step {len(self.steps) + 1:,}", event, rule, reason, last.before.described()
+            f"step {len(self.steps) + 1:,}", event, requirement, reason, last.before.described()
         )
 
     def _record(self, executed: Executed, steps: Sequence[TraceStep]) -> None:

@@ -96,7 +96,7 @@ def describe_step(step: TraceStep) -> str:
 
 
 def describe_result(step: TraceStep, before: TraceState | None = None) -> str:
-    """Return the effects of a step in short. Values that are as `before` are left out."""
+    """Return the effects of a step in short. Values that are as `before` are skipped."""
     return ", ".join([*effects_of(step, before), *outputs_of(step)])
 
 

@@ -59,7 +59,7 @@ def replay(
 
 
 def impossible_events(schedule: Schedule, run: FinishedRun) -> int:
-    """Return how many events of a schedule its replay has left out."""
+    """Return how many events of a schedule its replay has skipped."""
     return len({event.number for event in schedule.events} - {event.number for event in run.cluster.events})
 
 

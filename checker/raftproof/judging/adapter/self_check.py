@@ -25,7 +25,7 @@ from raftproof.judging.adapter.protocol import (
     failure_text,
 )
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
-from raftproof.judging.adapter.reproductions.saved_schedules import story_in_words
+from raftproof.judging.adapter.reproductions.saved_schedules import describe_run
 from raftproof.judging.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
 from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
@@ -63,7 +63,7 @@ class CheckedCluster(AdapterCluster):
             last = self.executed[-1]
             where = describe_event(last.event, last.message)
             reason = failure_text(self.violation.reason, self.traceback)
-            raise WrongAnswerError(f"{where}: violates {self.violation.rule}: {reason}")
+            raise WrongAnswerError(f"{where}: violates {self.violation.requirement}: {reason}")
         if event.do in self.unsupported and event.do != "read":
             raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
         return is_executed
@@ -538,7 +538,7 @@ def run_self_check(
             if schedule and is_known and is_known(schedule):
                 yield result("known", str(error))
             else:
-                yield result("no", str(error), advice, story_in_words(scripts.latest) if scripts.latest else ())
+                yield result("no", str(error), advice, describe_run(scripts.latest) if scripts.latest else ())
         except InconclusiveError as error:
             yield result("not_asked", str(error))
         except NotApplicableError as error:

@@ -149,10 +149,10 @@ def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
         yield without_servers(schedule, members[-2:])
 
 
-def without_servers(schedule: Schedule, left_out: Sequence[str]) -> Schedule:
+def without_servers(schedule: Schedule, removed: Sequence[str]) -> Schedule:
     """Return a schedule for a smaller cluster. Its servers are numbered anew."""
     old = schedule.setup
-    kept = [server for server in old.servers if server not in left_out]
+    kept = [server for server in old.servers if server not in removed]
     members = sum(server in old.members for server in kept)
     setup = old.resized(members, len(kept) - members)
     names = dict(zip(kept, setup.servers, strict=True))

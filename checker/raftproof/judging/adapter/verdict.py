@@ -47,9 +47,7 @@ MAIN_FEATURES = {
 }
 """The statistics that the first line of a report mentions if they are 0, with their names in that line."""
 
-ALWAYS_LEFT_OUT = SkippedPart(
-    "real disk and network code, and races within a server", "an adapter cannot exercise them"
-)
+ALWAYS_SKIPPED = SkippedPart("real disk and network code, and races within a server", "an adapter cannot exercise them")
 
 
 class SampledPart(NamedTuple):
@@ -142,8 +140,12 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     def obsolete_files(self) -> list[Path]:
         """The files of earlier findings whose schedules have passed, or are among the `findings` again."""
         reported = [found for finding in self.findings for found in finding.reproductions]
-        schedules = {(found.saved.rule, found.saved.schedule) for found in reported}
-        return [old.path for old in self.earlier if old.has_passed or (old.saved.rule, old.saved.schedule) in schedules]
+        schedules = {(found.saved.requirement, found.saved.schedule) for found in reported}
+        return [
+            old.path
+            for old in self.earlier
+            if old.has_passed or (old.saved.requirement, old.saved.schedule) in schedules
+        ]
 
     @property
     def baseline_summary(self) -> str:
@@ -156,9 +158,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         accepted = {entry.guard for entry in self.accepted}  # the others are known findings, and are listed as such
         return [guard for guard in super()._accepted_unsafe_guards if guard in accepted]
 
-    def _stories(self) -> str:
+    def _narrations(self) -> str:
         report = report_module("judging.report.adapters").adapter_report(self)
-        return str(report_module("judging.report.text").stories_text(report))
+        return str(report_module("judging.report.text").narrations_text(report))
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:
@@ -182,7 +184,9 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         assumptions=suite.capabilities.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         seconds=seconds,
-        deviations=deviations_of(examples, counts, {rule for result in results for rule in result.new_deviations}),
+        deviations=deviations_of(
+            examples, counts, {requirement for result in results for requirement in result.new_deviations}
+        ),
         command=command,
         capabilities=suite.capabilities,
         findings=findings,
@@ -194,7 +198,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         cluster_sizes=frozenset(size for result in results for size in result.cluster_sizes),
         sent_inputs={kind: inputs[kind, True] + inputs[kind, False] for kind, _ in sorted(inputs)},
         unseen_inputs=unseen_inputs(suite, inputs),
-        skipped=tuple(dict.fromkeys(left_out(suite))),
+        skipped=tuple(dict.fromkeys(skipped_parts(suite))),
         statistics=dict(sum((result.statistics for result in results), Counter())),
         queue_steps=sum((result.queue_steps for result in results), Counter()),
         deviation_counts=dict(counts),
@@ -264,7 +268,7 @@ def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
         yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if judgement.idle_duties:
         yield f"{counted(len(judgement.idle_duties), 'duty', 'duties')} never fell due"
-    if unfinished := {str(result.part) for result in suite.results if result.left_out}:
+    if unfinished := {str(result.part) for result in suite.results if result.skip_reason}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
 
 
@@ -323,7 +327,7 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
         yield suite.early_end
     yield from errors
     yield from unreplayable_findings(suite)
-    yield from doubts_about_play(suite, judgement.played)
+    yield from open_conditions_of_play(suite, judgement.played)
     # After one failure, most other questions cannot be asked.
     for each in [each for each in judgement.questions if each.answer == "no"] or judgement.questions:
         if each.answer in ("no", "not_asked"):
@@ -340,10 +344,10 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
     if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):
         yield f"random tapes: {refusals[0]}"
-    is_tested = any(result.runs and not result.left_out for result in suite.results)
+    is_tested = any(result.runs and not result.skip_reason for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next(
-            (f"{result.part}: {result.left_out}" for result in suite.results if result.left_out),
+            (f"{result.part}: {result.skip_reason}" for result in suite.results if result.skip_reason),
             "the adapter cannot run any part of the suite",
         )
     elif not suite.early_end:
@@ -354,11 +358,12 @@ def unreplayable_findings(suite: AdapterSuite) -> Iterator[str]:
     for old in suite.earlier:
         if old.problem:
             advice = "delete its file earlier-*.json if it no longer applies"
-            yield f"a finding of {old.saved.rule} in {old.path.parent} cannot be replayed: {old.problem}; {advice}"
+            finding = f"a finding of {old.saved.requirement} in {old.path.parent}"
+            yield f"{finding} cannot be replayed: {old.problem}; {advice}"
 
 
-def doubts_about_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
-    yield from (doubt for result in suite.results for doubt in result.doubts.values())
+def open_conditions_of_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
+    yield from (open_condition for result in suite.results for open_condition in result.open_conditions.values())
     if played.tapes and not played.steps:
         yield f"the adapter played {counted(played.tapes, 'tape')} without a single step"
 
@@ -404,8 +409,8 @@ def never_happened(suite: AdapterSuite) -> list[str]:
     return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in happened]
 
 
-def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
-    yield from left_out_by_options(suite)
+def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
+    yield from skipped_by_options(suite)
     can = suite.capabilities.can
     if "applied" not in can:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
@@ -414,14 +419,16 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
         for (members, spares), reason in sorted(result.refused_sizes.items()):
             yield SkippedPart(f"runs with {ClusterSetup().resized(members, spares)}", reason)
-        if result.left_out or result.error:
-            yield SkippedPart(f"{'the rest of ' if result.runs else ''}{result.part}", result.left_out or result.error)
+        if result.skip_reason or result.error:
+            yield SkippedPart(
+                f"{'the rest of ' if result.runs else ''}{result.part}", result.skip_reason or result.error
+            )
     if any(isinstance(result.part, TapePart) for result in suite.results) and (missing := never_happened(suite)):
         yield SkippedPart("events that never happened", ", ".join(missing))
-    yield ALWAYS_LEFT_OUT
+    yield ALWAYS_SKIPPED
 
 
-def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
+def skipped_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     plan = suite.plan
     if suite.early_end:
         yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)

@@ -73,28 +73,34 @@ class Finding(Generic[R]):
     @property
     def is_unsafe(self) -> bool:
         """For a deviation: whether the proof needs its guard."""
-        return any(cause.deviation.is_unsafe for cause in self.main.causes if cause.deviation.guard == self.rule)
+        return any(cause.deviation.is_unsafe for cause in self.main.causes if cause.deviation.guard == self.requirement)
 
     @property
     def is_neglect(self) -> bool:
         """For a deviation: whether it is a neglected duty."""
-        return any(cause.deviation.is_neglect for cause in self.main.causes if cause.deviation.guard == self.rule)
+        return any(
+            cause.deviation.is_neglect for cause in self.main.causes if cause.deviation.guard == self.requirement
+        )
 
     @property
-    def rule(self) -> str:
-        return self.main.symptom.rule
+    def requirement(self) -> str:
+        return self.main.symptom.requirement
 
     @property
     def title(self) -> str:
         if self.is_neglect:
-            return f"neglected duty: {self.rule}"
+            return f"neglected duty: {self.requirement}"
         if self.kind == "deviation":
-            return f"{'unsafe' if self.is_unsafe else 'harmless'} deviation: {self.rule}"
+            return f"{'unsafe' if self.is_unsafe else 'harmless'} deviation: {self.requirement}"
         if self.kind == "adapter":
-            return "no response in time" if self.rule == TIMELY_RESPONSES else "a response does not fit the protocol"
+            return (
+                "no response in time"
+                if self.requirement == TIMELY_RESPONSES
+                else "a response does not fit the protocol"
+            )
         if self.kind == "stall":
             return f"liveness violation: {self.main.unmet_goal}"
-        return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
+        return "the library fails" if self.kind == "panic" else f"{self.requirement} is violated"
 
 
 def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
@@ -115,7 +121,7 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
         for guard in group[0].guards if group[0].symptom.kind in ("panic", "stall") else ():
             owners.setdefault(guard, key)
     for each in ordered[len(violations) :]:
-        guard = each.symptom.rule
+        guard = each.symptom.requirement
         if guard not in listed:
             listed.add(guard)
             # A deviation that only appears with or after another one is probably its effect.
@@ -134,7 +140,7 @@ def hides(main: R, deviation: R) -> bool:
 
 
 def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:
-    harm = MOST_HARMFUL.index(finding.rule) if finding.rule in MOST_HARMFUL else len(MOST_HARMFUL)
+    harm = MOST_HARMFUL.index(finding.requirement) if finding.requirement in MOST_HARMFUL else len(MOST_HARMFUL)
     return severity(finding.main)[0], harm, not finding.is_unsafe, not finding.is_neglect
 
 

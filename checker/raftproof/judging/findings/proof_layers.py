@@ -71,10 +71,13 @@ class DeviatingStep(NamedTuple):
     deviation: Deviation
 
 
-def may_affect(deviation: Deviation, rule: str) -> bool:
+def may_affect(deviation: Deviation, requirement: str) -> bool:
     """Return whether a deviation can matter for a violated property or guard. Answering a read changes no state."""
-    return layer_of(deviation) is not ProofLayer.READS or rule in (properties.LINEARIZABLE_READS.name, deviation.guard)
+    return layer_of(deviation) is not ProofLayer.READS or requirement in (
+        properties.LINEARIZABLE_READS.name,
+        deviation.guard,
+    )
 
 
 def layer_of(deviation: Deviation) -> ProofLayer:
-    return LAYER_OF_GUARD.get(deviation.guard, LAYER_OF_ACTION.get(deviation.first.rule, ProofLayer.ELECTIONS))
+    return LAYER_OF_GUARD.get(deviation.guard, LAYER_OF_ACTION.get(deviation.first.requirement, ProofLayer.ELECTIONS))

@@ -34,7 +34,7 @@ class SkippedPart(NamedTuple):
 
 @dataclass(frozen=True)
 class SuiteJudgement(Judgement, Generic[R]):
-    """The result of a test suite. `violation` comes from the first finding, and `str()` tells the story of each.
+    """The result of a test suite. `violation` comes from the first finding, and `str()` narrates each.
 
     Attributes:
         findings: One finding per root cause, the most severe first.
@@ -49,11 +49,6 @@ class SuiteJudgement(Judgement, Generic[R]):
     statistics: Mapping[str, int] = field(default_factory=dict)
     cluster_sizes: frozenset[int] = frozenset()
     minor_gaps: frozenset[str] = frozenset()
-
-    @property
-    def left_out(self) -> tuple[str, ...]:
-        """Descriptions of the tests that were skipped, as they appear in the report."""
-        return tuple(map(str, self.skipped))
 
     @property
     def summary(self) -> str:
@@ -87,10 +82,10 @@ class SuiteJudgement(Judgement, Generic[R]):
 
     def __str__(self) -> str:
         overview = super().__str__()
-        stories = "" if self.is_accepted else self._stories()
-        return f"{overview}\n\n{stories}\n\n{printable(self.headline)}" if stories else overview
+        narrations = "" if self.is_accepted else self._narrations()
+        return f"{overview}\n\n{narrations}\n\n{printable(self.headline)}" if narrations else overview
 
-    def _stories(self) -> str:
+    def _narrations(self) -> str:
         """Return the steps that lead to each finding, and the details of an open condition, if the judge has them."""
         return ""
 

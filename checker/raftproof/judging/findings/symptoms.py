@@ -50,7 +50,7 @@ class Symptom(NamedTuple):
     """The part of a fault that shrinking must keep."""
 
     kind: FaultClass
-    rule: str
+    requirement: str
     """The violated property, or the false guard."""
     detail: str = ""
     """The unmet goal of a stall, or the text of a panic without its numbers."""
@@ -63,7 +63,7 @@ class Symptom(NamedTuple):
 
     def __str__(self) -> str:
         """The name of the symptom in a baseline, such as "Availability: election"."""
-        return printable(f"{self.rule}: {' '.join(self.detail.split())}") if self.detail else self.rule
+        return printable(f"{self.requirement}: {' '.join(self.detail.split())}") if self.detail else self.requirement
 
 
 def without_values(text: str) -> str:

@@ -15,7 +15,7 @@ from raftproof.common.errors import FormatError
 from raftproof.judging.history.refusals import refusal_of
 from raftproof.judging.history.values import distinct, same, short_text, text_of
 from raftproof.judging.history.watch_streams import RecordedWatch
-from raftproof.judging.judgement import Doubt
+from raftproof.judging.judgement import OpenCondition
 
 EventType = Literal["invoke", "ok", "fail", "info"]
 
@@ -197,7 +197,8 @@ class ClientHistory:
         assumptions: What the parser had to guess about the file.
         gaps: Short notes on what the parser skipped because it cannot show a fault, such as ordinary log messages.
             These notes appear in the report's first line.
-        doubts: What the parser skipped although it might change the verdict, such as a line that looks like an event.
+        allowable_conditions: What the parser skipped although it might change the verdict, such as a line that looks
+            like an event.
         times: The timestamp of each event, with None for an event that has no timestamp.
         ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The etcd watches that clients opened, with the responses that they received.
@@ -220,7 +221,7 @@ class ClientHistory:
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)
-    doubts: list[Doubt] = field(default_factory=list)
+    allowable_conditions: list[OpenCondition] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
     ordered_by: Literal["lines", "times"] = "lines"
     watches: list[RecordedWatch] = field(default_factory=list)

@@ -8,7 +8,7 @@ from raftproof.judging.history.events import UNKNOWN, ClientHistory
 from raftproof.judging.history.models.base import FINAL_READS, KeySpan, Model
 from raftproof.judging.history.values import distinct
 
-DOUBT_NAMES = ("unknown-fields", "unknown-processes", "skipped-lines", "unread-files", "unchecked-watches")
+CONDITION_NAMES = ("unknown-fields", "unknown-processes", "skipped-lines", "unread-files", "unchecked-watches")
 """The parts of a history that may go unchecked. Each is an open condition, unless `--allow` turns it into a gap."""
 
 MIN_SUCCESS_SHARE = 0.25

@@ -28,7 +28,7 @@ from raftproof.judging.history.events import (
     numbered,
 )
 from raftproof.judging.history.explanation import LimitedSearcher, first_impossible
-from raftproof.judging.history.gaps import DOUBT_NAMES, find_gaps
+from raftproof.judging.history.gaps import CONDITION_NAMES, find_gaps
 from raftproof.judging.history.initial_value_advice import initial_value_advice
 from raftproof.judging.history.key_groups import HistoryPart, parts_of
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
@@ -41,7 +41,7 @@ from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.sequential import SequentialSearch
 from raftproof.judging.history.shrinking import explain
 from raftproof.judging.history.watches.search import WatchSearch
-from raftproof.judging.judgement import Doubt, JudgeInterrupt, allowed_doubts, open_doubts
+from raftproof.judging.judgement import JudgeInterrupt, OpenCondition, describe_allowed, describe_unallowed
 
 MAX_CONFIGURATIONS = 2_000_000
 """The default limit on the configurations that a search may visit. Most histories need only thousands."""
@@ -65,7 +65,7 @@ AIMS = {
 UNKNOWN_OUTCOMES = "an operation with an unknown outcome may take effect at any time after its invocation, or never"
 
 
-WATCHES_NOT_CHECKED = Doubt(
+WATCHES_NOT_CHECKED = OpenCondition(
     "unchecked-watches",
     "the watches were not checked, because that requires the linearizable etcd model",
     "if you want to check only the operations",
@@ -140,7 +140,7 @@ def judge_history(
     start = time.monotonic()
     format, model = resolve_names(format, model)
     allow = [allow] if isinstance(allow, str) else allow
-    allow = [known_name("name for --allow", name, DOUBT_NAMES) for name in allow]
+    allow = [known_name("name for --allow", name, CONDITION_NAMES) for name in allow]
     limits = SearchLimits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
@@ -148,7 +148,7 @@ def judge_history(
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
     blank = blank_judgement(loaded.history, loaded.model, consistency)
     try:
-        judgement = judge.decide(blank, shrink and not open_doubts(blank.doubts, allow))
+        judgement = judge.decide(blank, shrink and not describe_unallowed(blank.allowable_conditions, allow))
     except KeyboardInterrupt as interrupt:
         judgement = with_caveats(judgement_so_far(blank, interrupt), loaded.history, allow)
         judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
@@ -165,23 +165,25 @@ def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Col
     """
     if judgement.violation:
         # Skipped input may contain the write that explains a read. Unchecked watches cannot excuse a violation, so
-        # only the doubts of the history itself count here.
-        if doubts := open_doubts(history.doubts, allow):
+        # only the open conditions of the history itself count here.
+        if reasons := describe_unallowed(history.allowable_conditions, allow):
             return replace(
                 judgement,
                 checked=0,
                 violation=None,
                 explanation=None,
                 anomaly=None,
-                open_conditions=(f"{judgement.violation.where}, but {doubts[0]}", *doubts[1:]),
+                open_conditions=(f"{judgement.violation.where}, but {reasons[0]}", *reasons[1:]),
                 has_unconfirmed_violation=True,
             )
-        return replace(judgement, gaps=(*history.gaps, *(doubt.text for doubt in judgement.doubts)))
-    conditions = (*judgement.open_conditions, *open_doubts(judgement.doubts, allow))
+        return replace(
+            judgement, gaps=(*history.gaps, *(condition.text for condition in judgement.allowable_conditions))
+        )
+    conditions = (*judgement.open_conditions, *describe_unallowed(judgement.allowable_conditions, allow))
     if conditions:
         return replace(judgement, open_conditions=conditions, gaps=())
     gaps = find_gaps(history, judgement.model, judgement.consistency)
-    return replace(judgement, gaps=(*gaps, *allowed_doubts(judgement.doubts, allow), *judgement.gaps))
+    return replace(judgement, gaps=(*gaps, *describe_allowed(judgement.allowable_conditions, allow), *judgement.gaps))
 
 
 def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:
@@ -217,7 +219,7 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
         model=model,
         history=history,
         consistency=consistency,
-        doubts=tuple(history.doubts),
+        allowable_conditions=tuple(history.allowable_conditions),
     )
 
 
@@ -284,7 +286,7 @@ class HistoryJudge:
         if judgement.is_accepted and blank.model.needs_search and judgement.consistency == LINEARIZABLE:
             judgement = self._check_linearizability(judgement, parts, shrink)
         if blank.history.watches and not judgement.open_conditions:
-            return replace(judgement, doubts=(*judgement.doubts, WATCHES_NOT_CHECKED))
+            return replace(judgement, allowable_conditions=(*judgement.allowable_conditions, WATCHES_NOT_CHECKED))
         return judgement
 
     def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:

@@ -97,7 +97,7 @@ def read_file(
     if other_runs:
         raise FormatError(name, 0, f"this folder contains {len(other_runs) + 1} runs: expected one, such as {source}")
     if given_format in (None, "etcd-robustness") and os.path.isdir(source) and robustness.is_report(source):
-        history = ClientHistory(str(source), doubts=unread_files(Path(source)))
+        history = ClientHistory(str(source), allowable_conditions=unread_files(Path(source)))
         return with_model(
             history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
         )
@@ -105,7 +105,7 @@ def read_file(
     with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:
         history = ClientHistory(lines.name, independent=independent)
         if os.path.isdir(source):
-            history.doubts += unread_files(Path(source))
+            history.allowable_conditions += unread_files(Path(source))
         return read_lines(lines, history, given_format, given_model)
 
 

@@ -40,7 +40,7 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
     return Violation(
         where=f"{place}: impossible {call.operation}",
         event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",
-        rule="linearizability",
+        requirement="linearizability",
         reason=f"{reason}; {advice}" if advice else reason,
         before={"state": " or ".join(states)},
         after={"result": "done" if call.is_silent else short_text(call.result)},
@@ -77,8 +77,8 @@ def describe_stale_read(explanation: HistoryExplanation, model: Model) -> str:
 def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
     call = anomaly.last_call
     where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
-    rule = "linearizability" if consistency == LINEARIZABLE else consistency
-    return Violation(where, call_line(call), anomaly.rule or rule, anomaly.reason)
+    requirement = "linearizability" if consistency == LINEARIZABLE else consistency
+    return Violation(where, call_line(call), anomaly.requirement or requirement, anomaly.reason)
 
 
 def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ...]:
@@ -129,7 +129,7 @@ class ContradictionDetails:
         is_first: Whether no earlier event is impossible. False if a limit was reached before that was known.
         configurations: How many the search has tried; None if no search was needed.
         outcomes: The outcomes that contradict each other.
-        is_minimal: Whether it is known that none of them can be left out.
+        is_minimal: Whether it is known that none of them can be omitted.
         longest_order_length: The number of operations in the longest order that was found.
         longest_order: The last of these operations.
     """

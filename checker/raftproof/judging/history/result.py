@@ -17,7 +17,7 @@ from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import SearchResult
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import LINEARIZABLE, Model
-from raftproof.judging.judgement import Doubt, Judgement, Violation
+from raftproof.judging.judgement import Judgement, OpenCondition, Violation
 
 
 class PartVerdict(NamedTuple):
@@ -40,8 +40,8 @@ class HistoryJudgement(Judgement):
         parts: The groups of keys that were searched separately. Empty if no search was needed.
         explanation: The first impossible event, if the search found no linearization.
         anomaly: The operations that violate an invariant or an isolation level.
-        doubts: The parts of the history that were not checked. Each is also among the `open_conditions`, or among the
-            `gaps` if you allowed it.
+        allowable_conditions: The parts of the history that were not checked. Each is also among the `open_conditions`,
+            or among the `gaps` if you allowed it.
     """
 
     model: Model = field(repr=False, compare=False)
@@ -50,7 +50,7 @@ class HistoryJudgement(Judgement):
     parts: tuple[PartVerdict, ...] = field(default=(), repr=False, compare=False)
     explanation: HistoryExplanation | None = field(default=None, repr=False, compare=False)
     anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
-    doubts: tuple[Doubt, ...] = field(default=(), repr=False, compare=False)
+    allowable_conditions: tuple[OpenCondition, ...] = field(default=(), repr=False, compare=False)
 
     @property
     def impossible(self) -> ClientCall | None:

@@ -22,9 +22,9 @@ from raftproof.judging.report.content import (
     ReportRow,
     ShownReproduction,
     describe_cluster_sizes,
-    left_out_sections,
     not_covered_summary,
     shown_findings,
+    skipped_sections,
     statistics_remark,
 )
 from raftproof.judging.report.duties import duty_details, duty_sections, duty_summary, times_neglected
@@ -166,20 +166,20 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
             remark = "" if is_promised else ", which is not promised"
             text = f"{subject} neglects the duty {duty.name}{remark}. {duty.demand}"
             yield ReportRow("cause" if is_promised else "suspect", text)
-        elif deviation.first.rule == UNGUARDED:
+        elif deviation.first.requirement == UNGUARDED:
             yield ReportRow("cause", f"{deviation.guard}. {subject} {deviation.first.reason}.")
         else:
             text = deviation_text(deviation.first, subject)
             yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}. {text}")
     if is_safety and not found.causes:
         reason = "the violation does not depend on any deviation that was noticed"
-        if found.symptom.rule == properties.LINEARIZABLE_READS.name:
+        if found.symptom.requirement == properties.LINEARIZABLE_READS.name:
             reason = "no guard covers leases or the wait for a read index, so begin with the last step"
         yield ReportRow("cause", f"unknown: {reason}")
 
 
 def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
-    guard = found.symptom.rule
+    guard = found.symptom.requirement
     counts = {
         kind: count
         for kind, count in judgement.deviation_counts.items()
@@ -208,13 +208,13 @@ def reason_of(found: Reproduction) -> str:
     violation = found.violation
     if found.symptom.kind == "stall":
         down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
-        return f"{violation.rule} is violated: with {down} down, {violation.reason}"
-    return f"{violation.rule}: {violation.reason}" if is_guard(found) else violation.reason
+        return f"{violation.requirement} is violated: with {down} down, {violation.reason}"
+    return f"{violation.requirement}: {violation.reason}" if is_guard(found) else violation.reason
 
 
 def is_guard(found: Reproduction) -> bool:
     """Return whether a reproduction shows only a false guard, and neither a violation nor a neglected duty."""
-    return found.symptom.kind == "deviation" and found.symptom.rule not in DUTIES
+    return found.symptom.kind == "deviation" and found.symptom.requirement not in DUTIES
 
 
 def variant_text(found: Reproduction) -> str:
@@ -304,7 +304,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     yield from unseen_input_sections(judgement.unseen_inputs)
     if judgement.code_coverage is not None:
         yield unseen_code_section(judgement.code_coverage)
-    yield from left_out_sections(judgement)
+    yield from skipped_sections(judgement)
 
 
 def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:

@@ -83,7 +83,7 @@ class ShownReproduction:
 
     @property
     def sentences(self) -> list[str]:
-        """The steps in words. The first `narration.skipped` steps of a very long story are missing."""
+        """The steps in words. The first `narration.skipped` steps of a very long narration are missing."""
         return [self.narration.sentence(step) for step in self.narration.steps] if self.narration else []
 
     @property
@@ -93,8 +93,8 @@ class ShownReproduction:
         return f"cause: {guards}; {self.size}" if guards else self.size
 
     def file_name(self, label: str) -> str:
-        rule = re.sub(r"[^a-z0-9]+", "-", self.found.symptom.rule.lower()).strip("-")
-        return f"finding-{label}-{rule[:60]}.json"
+        requirement = re.sub(r"[^a-z0-9]+", "-", self.found.symptom.requirement.lower()).strip("-")
+        return f"finding-{label}-{requirement[:60]}.json"
 
 
 class ShownFinding(NamedTuple):
@@ -135,7 +135,7 @@ class FindingsReport:
         notes: What has become of the known and the saved findings. Even a brief report shows these sections.
         obsolete_files: The saved findings of earlier runs that may be deleted. None for a judge that does not replay
             them, whose report replaces the earlier one.
-        checks: The tests for JUnit XML, besides the verdict, the findings and the things left out.
+        checks: The tests for JUnit XML, besides the verdict, the findings and the things skipped.
         details: Its fields in JSON, besides those that all judges have.
     """
 
@@ -182,6 +182,6 @@ def not_covered_summary(judgement: SuiteJudgement[Any], *others: str) -> list[st
     return [f"Not covered: {name}." for name in names]
 
 
-def left_out_sections(judgement: SuiteJudgement[Any]) -> list[CoverageSection]:
-    rows = [ReportRow("", text) for text in judgement.left_out]
+def skipped_sections(judgement: SuiteJudgement[Any]) -> list[CoverageSection]:
+    rows = [ReportRow("", str(part)) for part in judgement.skipped]
     return [CoverageSection("Not covered", rows)] if rows else []

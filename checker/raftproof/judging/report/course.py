@@ -11,9 +11,9 @@ from raftproof.judging.report.content import (
     FindingsReport,
     ReportRow,
     ShownReproduction,
-    left_out_sections,
     not_covered_summary,
     shown_findings,
+    skipped_sections,
 )
 from raftproof.judging.threads.lab.course_tests import CourseFailure, CourseJudgement, CourseRun
 from raftproof.judging.threads.schedules import SECOND
@@ -29,7 +29,7 @@ def course_report(judgement: CourseJudgement, command: Sequence[str]) -> Finding
         judgement,
         command,
         findings=shown_findings(judgement.findings, partial(shown_failure, judgement=judgement, command=command)),
-        sections=[CoverageSection("Sampled", rows, f"{seconds:,} s of virtual time."), *left_out_sections(judgement)],
+        sections=[CoverageSection("Sampled", rows, f"{seconds:,} s of virtual time."), *skipped_sections(judgement)],
         overview=[
             f"Sampled: {counted(judgement.checked, 'run')} of {counted(len(rows), 'test')}, of which "
             f"{sum(map(passed, judgement.runs.values())):,} passed; {seconds:,} s of virtual time.",
@@ -43,12 +43,12 @@ def course_report(judgement: CourseJudgement, command: Sequence[str]) -> Finding
 
 
 def passed(runs: Sequence[CourseRun]) -> int:
-    return sum(not (run.message or run.doubt) for run in runs)
+    return sum(not (run.message or run.open_condition) for run in runs)
 
 
 def result_text(runs: Sequence[CourseRun]) -> str:
     text = f"passes with {passed(runs):,} of {counted(len(runs), 'seed')}"
-    undecided = sum(bool(run.doubt) for run in runs)
+    undecided = sum(bool(run.open_condition) for run in runs)
     return f"{text}; {undecided:,} inconclusive" if undecided else text
 
 

@@ -24,7 +24,7 @@ def report_document(report: FindingsReport) -> dict[str, Any]:
     details = {
         "findings": findings,
         **report.details,
-        "left_out": judgement.left_out,
+        "skipped": tuple(map(str, judgement.skipped)),
         "statistics": {name.replace(" ", "_"): count for name, count in judgement.statistics.items()},
     }
     return document_of(judgement) | {"details": details}
@@ -35,7 +35,7 @@ def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any
     guards = [{"guard": deviation.guard, "step": step} for step, deviation in found.causes]
     return {
         "name": label,
-        "rule": found.symptom.rule,
+        "requirement": found.symptom.requirement,
         "reason": shown.reason,
         "causes": guards if found.symptom.kind == "safety" else [],
         "deviations": guards,
@@ -57,9 +57,9 @@ def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
         text = "\n".join(finding_lines(finding, MAX_COLUMNS))  # a file must not depend on the terminal
         yield JunitCase("findings", name, outcome, finding.main.reason, text)
     yield from report.checks
-    yield from (JunitCase("left_out", part.name, "skipped", str(part)) for part in judgement.skipped)
+    yield from (JunitCase("skipped", part.name, "skipped", str(part)) for part in judgement.skipped)
 
 
 def junit_report(report: FindingsReport) -> str:
-    """Return a test for the verdict, for each finding, and for each part that has run or was left out."""
+    """Return a test for the verdict, for each finding, and for each part that has run or was skipped."""
     return junit_xml(report.judgement.subject, report.judgement.seconds, cases_of(report))

@@ -52,7 +52,7 @@ def duty_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if rows := [ReportRow(name, DUTIES[name].demand) for name in judgement.idle_duties]:
         yield CoverageSection("Duties that never fell due", rows, "These were not tested. A higher --effort may help.")
     if rows := [ReportRow(name, outcome_text(name, counts, False)) for name in unpromised_neglects(counts)]:
-        advice = "These do not affect the verdict. To get the story of a neglect, promise its duty."
+        advice = "These do not affect the verdict. To see the steps that lead to a neglect, promise its duty."
         yield CoverageSection("Neglected duties that were not promised", rows, advice)
 
 

@@ -107,7 +107,7 @@ def shown_counterexample(found: Reproduction, result: AdapterResult) -> ShownRep
         reason = "it checks fewer invariants than the search, or the adapter is not deterministic"
         rows.append(ReportRow("warning", f"a replay does not report this: either {reason}"))
     if found.symptom.kind == "deviation":
-        rows.append(ReportRow("accept", f"with --allow {found.symptom.rule}"))
+        rows.append(ReportRow("accept", f"with --allow {found.symptom.requirement}"))
     return replace(shown, rows=rows)
 
 

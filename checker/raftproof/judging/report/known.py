@@ -41,17 +41,17 @@ def entry_words(checked: CheckedEntry) -> str:
 
 
 def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
-    rules: dict[str, list[str]] = {}
+    requirements: dict[str, list[str]] = {}
     for old in judgement.earlier:
         failing = "still failing" if old.reproduction or judgement.findings else "accepted"
         status = failing if old.fails else "fixed" if old.has_passed else "undecided"
-        rules.setdefault(status, []).append(old.saved.rule)
-    rows = [ReportRow(f"{len(names)} {status}", listed(sorted(set(names)))) for status, names in rules.items()]
+        requirements.setdefault(status, []).append(old.saved.requirement)
+    rows = [ReportRow(f"{len(names)} {status}", listed(sorted(set(names)))) for status, names in requirements.items()]
     remark = (
         "An undecided schedule did not show its fault, but that does not prove a fix, for example because some of its "
         "requests were not possible. So its file is kept as earlier-*.json, until you delete it."
     )
-    return CoverageSection("Findings of earlier runs", rows, remark if "undecided" in rules else "")
+    return CoverageSection("Findings of earlier runs", rows, remark if "undecided" in requirements else "")
 
 
 def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) -> str:

@@ -19,14 +19,14 @@ from raftproof.judging.report.content import (
     ShownReproduction,
 )
 from raftproof.judging.report.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
-from raftproof.narration.steps_text import server_lines, story_lines
+from raftproof.narration.steps_text import narration_lines, server_lines
 
 INDENT = "   "
 
 FULL_STEPS = 60
 BRIEF_STEPS = 34
 MIN_BRIEF_STEPS = 18
-"""How many steps of a long story are shown. In a brief report, each further finding takes the room of two steps."""
+"""How many steps of a long narration are shown. In a brief report, each further finding takes the room of two steps."""
 
 BRIEF_VARIANTS = 2
 BRIEF_TRACEBACK_LINES = 12
@@ -38,7 +38,7 @@ MIN_TEXT_COLUMNS = 28
 def report_text(report: FindingsReport, directory: Path | None = None, is_brief: bool = False) -> str:
     """Return the verdict, the findings, and what was tested. `directory` is the target of --save.
 
-    A brief report lists the findings, tells the story of the first, and only summarizes what was tested. Every report
+    A brief report lists the findings, narrates the first, and only summarizes what was tested. Every report
     but a brief "accept" may be longer than the screen, so it ends with the verdict again.
     """
     judgement = report.judgement
@@ -55,7 +55,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     else:
         for finding in report.findings:
             blocks.append(list(finding_lines(finding, columns)))
-            blocks += [list(story_block(name, variant, [], columns)) for name, variant in finding.variants]
+            blocks += [list(narration_block(name, variant, [], columns)) for name, variant in finding.variants]
     blocks += [list(note_lines(section, columns, is_brief)) for section in report.notes]
     is_rejection = is_brief and judgement.verdict == "reject"
     if report.self_check and not is_rejection:
@@ -73,8 +73,8 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     return "\n\n".join(join_lines(block) for block in blocks if block)
 
 
-def stories_text(report: FindingsReport) -> str:
-    """Return the story of each finding, and any doubts about the adapter, without advice for the command line."""
+def narrations_text(report: FindingsReport) -> str:
+    """Return the narration of each finding, and any open conditions about the adapter, without advice on options."""
     columns = text_columns()
     blocks = [list(finding_lines(finding, columns, BRIEF_STEPS)) for finding in report.findings]
     if report.self_check and report.self_check[1]:
@@ -110,7 +110,7 @@ def rejection_lines(report: FindingsReport) -> Iterator[str]:
         if name == REST_OF_THE_SUITE:
             yield from hanging_lines(f"The suite has ended early ({reason}), so there may be more findings.")
     has_more = len(report.findings) > 1 or any(finding.variants for finding in report.findings)
-    yield "For all stories, and for what was tested, add --verbose." if has_more else VERBOSE_HINT
+    yield "For all steps, and for what was tested, add --verbose." if has_more else VERBOSE_HINT
 
 
 def overview_lines(report: FindingsReport) -> Iterator[str]:
@@ -145,14 +145,14 @@ def row_lines(rows: Sequence[ReportRow], columns: int) -> Iterator[str]:
 
 
 def finding_lines(finding: ShownFinding, columns: int, brief_steps: int | None = None) -> Iterator[str]:
-    """Yield a finding with its story. With `brief_steps`, the story has about that many steps, and fewer details."""
+    """Yield a finding with its narration. With `brief_steps`, show about that many steps, and fewer details."""
     variants = [ReportRow(f"also {name}", variant.summary) for name, variant in finding.variants]
     if brief_steps is not None and len(variants) > BRIEF_VARIANTS:
         variants[BRIEF_VARIANTS - 1 :] = [ReportRow("also", f"{len(variants) - BRIEF_VARIANTS + 1} more variants")]
-    return story_block(str(finding.number), finding.main, variants, columns, brief_steps)
+    return narration_block(str(finding.number), finding.main, variants, columns, brief_steps)
 
 
-def story_block(
+def narration_block(
     name: str, shown: ShownReproduction, variants: Sequence[ReportRow], columns: int, brief_steps: int | None = None
 ) -> Iterator[str]:
     is_brief = brief_steps is not None
@@ -160,7 +160,7 @@ def story_block(
     yield from wrapped(shown.reason, INDENT, columns=columns)
     yield from row_lines([*shown.rows, *variants], columns)
     if shown.narration:
-        yield from story_lines(shown.narration, brief_steps or FULL_STEPS, columns, is_brief)
+        yield from narration_lines(shown.narration, brief_steps or FULL_STEPS, columns, is_brief)
     if shown.traceback:  # unwrapped, so that a terminal can open the files
         yield f"{INDENT}Traceback (most recent call last):"
         yield from (f"{INDENT}  {line}" for line in shown.traceback[-BRIEF_TRACEBACK_LINES if is_brief else 0 :])

@@ -13,9 +13,9 @@ from raftproof.judging.report.content import (
     ReportRow,
     ShownReproduction,
     describe_cluster_sizes,
-    left_out_sections,
     not_covered_summary,
     shown_findings,
+    skipped_sections,
     statistics_remark,
 )
 from raftproof.judging.report.narrators.threads import ThreadsNarrator
@@ -38,7 +38,7 @@ def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: 
         judgement,
         command,
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement, is_lab=is_lab)),
-        sections=[*sampled, *left_out_sections(judgement)],
+        sections=[*sampled, *skipped_sections(judgement)],
         overview=overview,
         checks=[JunitCase("sampled", part) for part in judgement.sampled if not judgement.findings],
         details={
@@ -89,7 +89,7 @@ def title_of(found: RunReproduction) -> str:
 def cause_rows(found: RunReproduction, narrator: ThreadsNarrator) -> Iterator[ReportRow]:
     is_safety = found.symptom.kind == "safety"
     if is_safety:
-        yield ReportRow("rule", CATALOGUE[found.symptom.rule].description)
+        yield ReportRow("property", CATALOGUE[found.symptom.requirement].description)
     for number, deviation in found.causes:
         step = found.shown_steps[number - 1]
         # A change of the state is seen only at the end of its critical section.

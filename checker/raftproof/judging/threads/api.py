@@ -122,14 +122,14 @@ def judge_program(
         plan = ThreadsPlan(fault_kinds, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
         suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
-    left_out = list(program.left_out)
-    if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in left_out)):
-        left_out.append(SkippedPart("snapshots", "the simulation does not support them"))
+    skipped = list(program.skipped)
+    if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in skipped)):
+        skipped.append(SkippedPart("snapshots", "the simulation does not support them"))
     if without:
-        left_out.append(SkippedPart(listed(sorted(without)), "excluded by the options"))
+        skipped.append(SkippedPart(listed(sorted(without)), "excluded by the options"))
     if servers is not None:
-        left_out.append(SkippedPart(f"clusters that do not have {servers} servers"))
-    return judgement_of(suite, library.text or str(folder), left_out, time.monotonic() - started)
+        skipped.append(SkippedPart(f"clusters that do not have {servers} servers"))
+    return judgement_of(suite, library.text or str(folder), skipped, time.monotonic() - started)
 
 
 def require_valid_suite(effort: float, runs: int | None, seed: int, seconds: float | None, workers: int | None) -> None:
@@ -189,7 +189,9 @@ def replay_program(build: Builder, folder: str | Path, schedule: str | Path, pro
     if run is None:
         return replace(judgement, open_conditions=(NOT_REPEATED,))
     findings = tuple(merge_findings(reproduction_of(run, violation, REPLAY) for violation in violations_in(run)))
-    reason = f"this run does not violate {saved.rule}; either the bug is fixed, or the changed code ran differently"
+    reason = (
+        f"this run does not violate {saved.requirement}; either the bug is fixed, or the changed code ran differently"
+    )
     return replace(
         judgement,
         violation=findings[0].main.violation if findings else None,

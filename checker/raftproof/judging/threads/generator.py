@@ -24,7 +24,7 @@ from raftproof.judging.threads.schedules import (
 
 FaultKind = Literal["writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers"]
 FAULT_KINDS: tuple[FaultKind, ...] = get_args(FaultKind)
-"""The parts of schedules that can be left out. Partitions, lost messages and replies up to 2 s late cannot."""
+"""The parts of schedules that can be omitted. Partitions, lost messages and replies up to 2 s late cannot."""
 
 HARSH: frozenset[FaultKind] = frozenset(["pauses", "late-requests", "held-replies"])
 """Raft must survive these, but usual tests do not inject them. Some runs go without, to find a milder schedule."""

@@ -49,7 +49,7 @@ class RunViolation(NamedTuple):
     @property
     def is_ignorable(self) -> bool:
         """Whether a careful state machine survives it. Then it causes no other violation, and the run goes on."""
-        return self.symptom.detail == REPEATS or self.symptom.rule == properties.SNAPSHOTS_ONLY_ADVANCE.name
+        return self.symptom.detail == REPEATS or self.symptom.requirement == properties.SNAPSHOTS_ONLY_ADVANCE.name
 
 
 @dataclass

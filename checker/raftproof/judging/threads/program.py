@@ -60,12 +60,12 @@ class Program(NamedTuple):
     """The command of a program that calls simulation.Main.
 
     Attributes:
-        left_out: The things that it cannot test, each with its reason.
+        skipped: The things that it cannot test, each with its reason.
         folders: Those that it may expect in its working directory, such as "logs".
     """
 
     command: tuple[str, ...]
-    left_out: tuple[SkippedPart, ...] = ()
+    skipped: tuple[SkippedPart, ...] = ()
     folders: tuple[str, ...] = ()
 
     def run(self, schedule: FaultSchedule) -> SimulatedRun:

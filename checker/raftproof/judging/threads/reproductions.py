@@ -46,7 +46,7 @@ class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The file of a reproduction."""
 
     format: str
-    rule: str
+    requirement: str = msgspec.field(name="rule")
     reason: str
     schedule: FaultSchedule
 
@@ -105,7 +105,7 @@ class RunReproduction:
         return Violation(
             f"step {sum(step.event.kind not in OF_THE_NETWORK for step in self.shown_steps)}",
             self.found_by,
-            self.symptom.rule,
+            self.symptom.requirement,
             self.found.reason,
         )
 
@@ -131,7 +131,7 @@ class RunReproduction:
 
     @property
     def saved(self) -> SavedRun:
-        return SavedRun(FORMAT, self.symptom.rule, self.found.reason, self.schedule)
+        return SavedRun(FORMAT, self.symptom.requirement, self.found.reason, self.schedule)
 
 
 def detailed_run(program: Program, schedule: FaultSchedule) -> SimulatedRun | None:

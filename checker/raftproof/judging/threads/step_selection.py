@@ -39,7 +39,7 @@ def select_steps(
     chosen |= set() if is_readable else set(proposals_of(steps, violating_steps))
     shown = [step for step in steps if step in chosen or step.call in calls]
     # A lost write is about all disks. Without the state, the chains of messages that matter are unknown.
-    if is_readable and violation.symptom.rule != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
+    if is_readable and violation.symptom.requirement != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
         shown = causal_past(shown, [*violating_steps, *causes])
     return summarized(with_timeouts(shown, steps), {*violating_steps, *causes}, steps)
 

@@ -85,7 +85,7 @@ class RunTotals:
     repeated_runs: int = 0
     candidates: list[Candidate] = field(default_factory=list)
     cluster_sizes: set[int] = field(default_factory=set)
-    doubts: dict[int, str] = field(default_factory=dict)
+    open_conditions: dict[int, str] = field(default_factory=dict)
     """Why the run of a seed decides nothing."""
 
     def add(self, other: "RunTotals") -> None:
@@ -96,7 +96,7 @@ class RunTotals:
         self.repeated_runs += other.repeated_runs
         self.candidates += other.candidates
         self.cluster_sizes |= other.cluster_sizes
-        self.doubts |= other.doubts
+        self.open_conditions |= other.open_conditions
 
 
 NOT_REPEATED = "the run is not reproducible; does the code use real time, files, sockets or the addresses of pointers?"
@@ -119,11 +119,11 @@ def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], se
         totals.cluster_sizes.add(schedule.servers)
         symptoms = {violation.symptom for violation in violations}
         if run.limit:
-            totals.doubts[seed] = run.limit
+            totals.open_conditions[seed] = run.limit
         elif symptoms - known or (seed - plan.first_seed) % REPEAT_EVERY == 0:
             totals.add(RunTotals(work=run.work, repeated_runs=1))
             if not run.repeats(program.run(run.schedule)):
-                totals.doubts[seed] = VIOLATION_NOT_REPEATED if violations else NOT_REPEATED
+                totals.open_conditions[seed] = VIOLATION_NOT_REPEATED if violations else NOT_REPEATED
                 continue
         known |= symptoms
         totals.candidates += [
@@ -240,7 +240,7 @@ class ThreadsSuite:
                 run_batch, self._program, plan, frozenset(candidate.symptom for candidate in totals.candidates)
             )
             for seeds, result in tasks.completed(work, batches, tasks.width, in_new_process=False):
-                self._add(result or RunTotals(doubts={seeds.start: "its worker was lost"}))
+                self._add(result or RunTotals(open_conditions={seeds.start: "its worker was lost"}))
                 if self._done() > 2:  # the runs are far more expensive than expected, as with an endless loop
                     break
             if plan.is_late:
@@ -255,7 +255,7 @@ class ThreadsSuite:
             candidate.symptom for candidate in result.candidates if candidate.symptom not in known
         ):
             detail = symptom.detail and f" ({symptom.detail})"
-            self._progress(SuiteProgress(f"found: {symptom.rule} is violated{detail}", is_news=True))
+            self._progress(SuiteProgress(f"found: {symptom.requirement} is violated{detail}", is_news=True))
         runs = counted(self.totals.runs.total(), "run")
         self._progress(SuiteProgress(f"{min(self._done(), 1):.0%}: {runs}, {len(self.totals.candidates):,} violations"))
 

@@ -22,7 +22,7 @@ ASSUMPTIONS = (
     f"once faults stop, a correct Raft recovers within {LIVENESS_TEST_TIME // SECOND} s of virtual time",
 )
 
-ALWAYS_LEFT_OUT = SkippedPart(
+ALWAYS_SKIPPED = SkippedPart(
     "data races", "goroutines are interleaved only at locks, channels and sleeps; use `go test -race`"
 )
 
@@ -45,18 +45,18 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     repeated_runs: int = 0
     log: bytes = b""
 
-    def _stories(self) -> str:
+    def _narrations(self) -> str:
         report = report_module("judging.report.threads").threads_report(self, command=(), is_lab=False)
-        return str(report_module("judging.report.text").stories_text(report))
+        return str(report_module("judging.report.text").narrations_text(report))
 
 
-def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:
+def judgement_of(suite: ThreadsSuite, subject: str, skipped: list[SkippedPart], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
     findings = short_first(
         merge_findings(distinct([reproduction for found in suite.reproductions.values() for reproduction in found]))
     )
-    untested = [part.name for part in (*left_out, *not_observed(suite))]
-    is_unconfirmed = VIOLATION_NOT_REPEATED in totals.doubts.values() or not all(suite.reproductions.values())
+    untested = [part.name for part in (*skipped, *not_observed(suite))]
+    is_unconfirmed = VIOLATION_NOT_REPEATED in totals.open_conditions.values() or not all(suite.reproductions.values())
     return ThreadsJudgement(
         subject=subject,
         checked=totals.runs.total(),
@@ -64,12 +64,12 @@ def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart],
         against=AGAINST,
         assumptions=ASSUMPTIONS,
         violation=findings[0].main.violation if findings else None,
-        open_conditions=tuple(map(str, doubts(suite))),
+        open_conditions=tuple(map(str, undecided_parts(suite))),
         seconds=seconds,
         gaps=(f"these runs do not cover {listed_briefly(untested, 'or')}",) if untested else (),
         has_unconfirmed_violation=is_unconfirmed,
         findings=findings,
-        skipped=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
+        skipped=(*skipped, *undecided_parts(suite), *not_observed(suite), ALWAYS_SKIPPED),
         statistics=dict(sorted(totals.statistics.items())),
         cluster_sizes=frozenset(totals.cluster_sizes),
         sampled=dict(sorted(totals.runs.items(), key=lambda part: (-part[1], part[0]))),
@@ -92,7 +92,7 @@ def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproducti
     """Leave out a stall of a majority if all servers have the same one: that says more."""
 
     def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
-        violated = (found.symptom.rule, other.symptom.rule)
+        violated = (found.symptom.requirement, other.symptom.requirement)
         goals = (found.symptom.detail, other.symptom.detail)
         is_alike = goals[0] == goals[1] or goals == (NO_COMMIT, BEHIND)
         is_weaker = violated == (properties.AVAILABILITY.name, properties.LIVENESS.name)
@@ -101,18 +101,18 @@ def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproducti
     return (found for found in reproductions if not any(is_implied(found, other) for other in reproductions))
 
 
-def doubts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
+def undecided_parts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
     """Yield the reasons why a clean run is inconclusive."""
     if suite.early_end:
         yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
     for symptom, found in suite.reproductions.items():
         if not found:
-            yield SkippedPart(f"{symptom.rule} was violated, but {NOT_REPEATED}")
+            yield SkippedPart(f"{symptom.requirement} was violated, but {NOT_REPEATED}")
     seen = suite.totals.statistics
     if suite.plan.tells_indexes and seen["commits"] and not seen["accepted commands"]:
         yield SkippedPart("commands were applied, but no server ever reported accepting one")
     seeds: dict[str, list[int]] = {}
-    for seed, reason in sorted(suite.totals.doubts.items()):
+    for seed, reason in sorted(suite.totals.open_conditions.items()):
         seeds.setdefault(reason, []).append(seed)
     for reason, (first, *others) in seeds.items():
         more = f" and {counted(len(others), 'other')}" if others else ""

@@ -10,7 +10,7 @@ from raftproof.common.errors import FormatError, UsageError, known_name
 from raftproof.common.lines import Lines, Record, RecordLines, open_lines
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.common.wording import find_name
-from raftproof.judging.judgement import JudgeInterrupt, Judgement, allowed_doubts, open_doubts
+from raftproof.judging.judgement import JudgeInterrupt, Judgement, describe_allowed, describe_unallowed
 from raftproof.judging.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
 from raftproof.judging.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.judging.trace.guards import allowed_guards
@@ -80,7 +80,7 @@ def judge_trace(
         ...     {"server": "a", "event": "start", "state": new},
         ... ]
         >>> judgement = judge_trace(records)
-        >>> judgement.verdict, judgement.violation.rule
+        >>> judgement.verdict, judgement.violation.requirement
         ('reject', 'Terms Never Go Back')
     """
     format = None if format is None else known_name("format", format, FORMATS)
@@ -110,8 +110,8 @@ def judge_trace(
             why = f"interrupted at line {lines.number:,}"
     if not (violation or why or validator.checked):
         raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
-    doubts = () if violation else validator.doubts
-    conditions = (*filter(None, [why]), *open_doubts(doubts, allow))
+    allowable = () if violation else validator.allowable_conditions
+    conditions = (*filter(None, [why]), *describe_unallowed(allowable, allow))
     judgement = Judgement(
         subject=lines.name,
         checked=validator.checked,
@@ -123,7 +123,7 @@ def judge_trace(
         details=validator.details,
         seconds=time.monotonic() - started,
         deviations=tuple(validator.deviations.values()),
-        gaps=() if violation or conditions else (*validator.gaps, *allowed_doubts(doubts, allow)),
+        gaps=() if violation or conditions else (*validator.gaps, *describe_allowed(allowable, allow)),
     )
     if is_interrupted:
         raise JudgeInterrupt(judgement)

@@ -31,10 +31,10 @@ class Guard(NamedTuple):
 
 
 UNCHANGED = "Unchanged Variables"
-"""The rule for a value that changes in a step without the message that could change it."""
+"""The requirement that is broken by a value that changes in a step without the message that could change it."""
 
 PENDING_WRITES = "Pending Writes"
-"""The rule that nothing is acknowledged, voted or counted that is not on the disk."""
+"""The requirement that nothing is acknowledged, voted or counted that is not on the disk."""
 
 UNCONFIRMED_READ = "read-without-a-quorum"
 """The guard that is checked only for an adapter that declares "lease_free_reads"."""

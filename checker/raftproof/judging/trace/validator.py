@@ -21,7 +21,7 @@ from raftproof.common.errors import FormatError
 from raftproof.common.lines import Lines
 from raftproof.common.saved_files import FileKind, parse_signature
 from raftproof.common.wording import counted
-from raftproof.judging.judgement import Deviation, Doubt, Violation
+from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.deviations import ObservedStep
 from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
 from raftproof.judging.trace.guards import Guard, allowed_guards, guard_of
@@ -82,7 +82,7 @@ class TraceValidator(SafetyValidator):
 
     unit = "steps"
     against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
-    doubts: tuple[Doubt, ...] = ()
+    allowable_conditions: tuple[OpenCondition, ...] = ()
     """Always empty: this format reports the whole state, so the validator never has to guess."""
 
     def __init__(

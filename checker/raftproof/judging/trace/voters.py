@@ -49,7 +49,7 @@ def is_sole_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
 def may_commit_alone(name: str, server: SpecServer, when_appended: bool) -> bool:
     """Return whether every later leader will have the whole log of a server.
 
-    This is Raft's commit rule: a quorum, here the sole voter, has stored the last entry in the entry's own term.
+    This is Raft's commit requirement: a quorum, here the sole voter, has stored the last entry in the entry's own term.
     """
     return not server.has_late_entry and is_sole_voter(name, server, when_appended)
 

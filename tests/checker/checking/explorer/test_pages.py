@@ -125,7 +125,7 @@ def test_every_trace_ends_at_the_step_that_the_judge_names(monkeypatch: pytest.M
             continue
         narration = recordings.narrate_trace(path, format)
         rejection = judgement.violation
-        assert (f"Step {judgement.checked + 1} breaks {rejection.rule}" if rejection else "The trace") in html(
+        assert (f"Step {judgement.checked + 1} breaks {rejection.requirement}" if rejection else "The trace") in html(
             Page(narration)
         )
         assert narration.skipped + len(narration.steps) == judgement.checked + bool(rejection)

@@ -12,7 +12,7 @@ from raftproof.cli.judge import history as history_command
 from raftproof.common.tasks import Tasks
 from raftproof.judging.adapter.coverage.inputs import UnseenInput
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
-from raftproof.judging.adapter.verdict import ALWAYS_LEFT_OUT, AdapterJudgement, SampledPart
+from raftproof.judging.adapter.verdict import ALWAYS_SKIPPED, AdapterJudgement, SampledPart
 from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history import judge as history_judge
@@ -90,7 +90,7 @@ def test_an_accepted_suite_fits_the_screen(monkeypatch: pytest.MonkeyPatch) -> N
         unseen_inputs=(UnseenInput("sync", "not declared", ""),),
         code_coverage=CodeCoverage(not_measured="no data"),
         queue_steps=Counter({True: 5, False: 7}),
-        skipped=(*(SkippedPart(f"script {number}", "a long reason " * 9) for number in range(30)), ALWAYS_LEFT_OUT),
+        skipped=(*(SkippedPart(f"script {number}", "a long reason " * 9) for number in range(30)), ALWAYS_SKIPPED),
     )
     text = report_text(adapter_report(judgement), is_brief=True)
     assert_fits_the_screen(text)

@@ -108,10 +108,10 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
     judge = partial(sampled, mutant("match-goes-back"), 5_000)
     seed, first = discover(lambda seed: (seed, judge(seed=seed)), lambda result: result[1].findings)
     assert first.verdict == "deviates"
-    assert f"--allow {first.findings[0].rule}" in report_text(adapter_report(first))
+    assert f"--allow {first.findings[0].requirement}" in report_text(adapter_report(first))
     write_baseline(mutant("match-goes-back"), first, file)
     assert judge(seed=seed, baseline=file).is_accepted
-    baseline_with(tmp_path, AcceptedDeviation(first.findings[0].rule, input="crash"))
+    baseline_with(tmp_path, AcceptedDeviation(first.findings[0].requirement, input="crash"))
     assert judge(seed=seed, baseline=file).findings
 
 

@@ -104,7 +104,7 @@ def test_an_early_change_is_not_blamed_for_the_members_of_a_snapshot() -> None:
     cluster.pass_on("1", "3")
     found = replayed(adapter, Schedule(cluster.setup, tuple(cluster.events))).findings[0].main
     assert "change-before-an-own-commit" in cluster.deviations
-    assert (found.symptom.rule, found.guards) == ("State Machine Safety", {"snapshot-of-other-members"})
+    assert (found.symptom.requirement, found.guards) == ("State Machine Safety", {"snapshot-of-other-members"})
 
 
 def test_all_formats_number_the_steps_alike(tmp_path: Path) -> None:
@@ -128,7 +128,7 @@ def test_all_formats_number_the_steps_alike(tmp_path: Path) -> None:
 def test_a_schedule_of_an_earlier_version_is_still_told() -> None:
     saved = read_schedule(ROOT / "tests/data/schedules/stall-with-loop.json")
     narration = narrate_schedule(saved)
-    assert saved.story is None
+    assert saved.numbered_steps is None
     assert narration.steps[0].text == "starts an election for term 1"
     assert narration.steps[saved.recovery[1]].heading == "These steps repeat"
 
@@ -230,8 +230,8 @@ def test_the_self_check_says_where_an_exception_was_raised() -> None:
 def test_a_liveness_finding_shows_the_step_that_goes_wrong() -> None:
     saved = read_schedule(ROOT / "tests/data/schedules/stall.json")
     judgement = replayed(mutant("follows-only-its-candidate"), saved.schedule)
-    story, _, loop = brief(judgement).partition("These steps repeat")
-    assert re.search(r"server 3 crashes.*\n +✗ This step triggers the stall", story)
+    narration, _, loop = brief(judgement).partition("These steps repeat")
+    assert re.search(r"server 3 crashes.*\n +✗ This step triggers the stall", narration)
     assert loop
 
 
@@ -255,9 +255,9 @@ def test_the_advice_for_a_library_without_a_disk_works() -> None:
 
 def test_two_leaders_come_before_a_commit_index_that_goes_back() -> None:
     leaders = two_leaders().findings[0].main
-    symptom = leaders.symptom._replace(rule="Commit Index Never Goes Back")
+    symptom = leaders.symptom._replace(requirement="Commit Index Never Goes Back")
     findings = merge_findings([replace(leaders, symptom=symptom, causes=(), needs=()), leaders])
-    assert [finding.rule for finding in findings] == ["Election Safety", "Commit Index Never Goes Back"]
+    assert [finding.requirement for finding in findings] == ["Election Safety", "Commit Index Never Goes Back"]
 
 
 def test_nine_findings_fit_in_eighty_lines(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -31,7 +31,7 @@ def test_a_correct_adapter_is_accepted(capsys: Capture) -> None:
     assert judge(REFERENCE, "--effort", "0.002", "--servers", "1", "--workers", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["unit"], document["violation"]) == ("accept", "steps", None)
-    assert all(document["details"][part] for part in ("questions", "sampled", "left_out"))
+    assert all(document["details"][part] for part in ("questions", "sampled", "skipped"))
 
 
 @pytest.mark.thorough
@@ -78,7 +78,7 @@ def test_a_saved_schedule_has_a_trace_for_judge_trace(tmp_path: Path) -> None:
     saved = two_leaders()
     file = tmp_path / "trace.jsonl"
     file.write_bytes(msgspec.json.Encoder().encode_lines([saved.header, *saved.trace]))
-    assert judge_trace(file).violation.rule == saved.rule == "Election Safety"
+    assert judge_trace(file).violation.requirement == saved.requirement == "Election Safety"
 
 
 def test_a_schedule_that_is_not_possible_says_nothing() -> None:
@@ -91,7 +91,7 @@ def test_a_schedule_that_is_not_possible_says_nothing() -> None:
 
 def test_a_committed_schedule_is_replayed() -> None:
     file = ROOT / "tests/data/schedules/two-leaders.json"
-    assert replay_schedule(mutant("half-rounded-down"), file).violation.rule == "Election Safety"
+    assert replay_schedule(mutant("half-rounded-down"), file).violation.requirement == "Election Safety"
     assert replay_schedule(ReferenceAdapter(), file).is_accepted
 
 

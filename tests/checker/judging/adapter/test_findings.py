@@ -56,7 +56,7 @@ def test_two_ways_to_miscount_votes_differ(
     name: str, servers: str, script: Callable[[ScriptedCluster], None], needs: str
 ) -> None:
     (finding,) = replayed(mutant(name), schedule_of(script, mutant(name), servers)).findings
-    assert (finding.rule, finding.main.guards) == ("Election Safety", {"lead-without-a-quorum"})
+    assert (finding.requirement, finding.main.guards) == ("Election Safety", {"lead-without-a-quorum"})
     assert finding.main.needs == (needs,)
 
 
@@ -83,11 +83,11 @@ def test_an_unrelated_unsafe_deviation_is_no_cause() -> None:
         "no-up-to-date-check",
         "lead-without-a-quorum",
     }
-    assert (judgement.findings[0].rule, judgement.findings[0].main.guards) == (
+    assert (judgement.findings[0].requirement, judgement.findings[0].main.guards) == (
         "Election Safety",
         {"lead-without-a-quorum"},
     )
-    assert [each.rule for each in judgement.findings[1:]] == ["no-up-to-date-check"]
+    assert [each.requirement for each in judgement.findings[1:]] == ["no-up-to-date-check"]
 
 
 def found(kind: FaultClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
@@ -129,7 +129,7 @@ GROUPS = {
 @pytest.mark.parametrize(("reproductions", "rules"), GROUPS.values(), ids=GROUPS)
 def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, ...]], rules: list[list[str]]) -> None:
     findings = merge_findings(found(*each) for each in reproductions)
-    assert [[each.symptom.rule for each in finding.reproductions] for finding in findings] == rules
+    assert [[each.symptom.requirement for each in finding.reproductions] for finding in findings] == rules
 
 
 def test_a_deviation_names_the_stall_that_follows_it() -> None:
@@ -143,7 +143,7 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
     once = found("safety", "A", "a")
     once = replace(once, saved=msgspec.structs.replace(once.saved, is_repeated=False))
     (finding,) = merge_findings([once, found("safety", "B", "a")])
-    assert finding.rule == "B"
+    assert finding.requirement == "B"
 
 
 @pytest.mark.thorough

@@ -318,7 +318,7 @@ def test_the_suite_is_green_for_the_old_release_and_red_for_the_new_one(file: Pa
     assert by_scripts(old, 2, effort=0.05, baseline=file).is_accepted
     discover(
         lambda seed: sampled(new, 10_000, seed=seed, baseline=file),
-        lambda judgement: any(finding.rule == "serve-reads" for finding in judgement.findings),
+        lambda judgement: any(finding.requirement == "serve-reads" for finding in judgement.findings),
     )
 
 

@@ -120,7 +120,7 @@ def test_each_goal_can_be_missed(goal: str) -> None:
     run, rule, reason = STALLS[goal]
     cluster, stall = run()
     assert stall is not None
-    assert (stall.goal, cluster.violation.rule) == (goal, rule)
+    assert (stall.goal, cluster.violation.requirement) == (goal, rule)
     assert reason in cluster.violation.reason
     assert stall.start <= stall.loop.start
     assert len(stall.loop) <= MAX_LOOP_EVENTS

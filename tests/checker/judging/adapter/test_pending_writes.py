@@ -35,7 +35,7 @@ def cluster_of(server: type[QueuedServer] = QueuedServer, servers: str = "123") 
 
 
 def result_of(cluster: ScriptedCluster) -> tuple[list[str], str | None]:
-    return list(cluster.validator.deviations), cluster.violation and cluster.violation.rule
+    return list(cluster.validator.deviations), cluster.violation and cluster.violation.requirement
 
 
 # Correct behaviour that a synchronous server never shows
@@ -174,7 +174,7 @@ def test_the_self_check_notices_an_adapter_whose_crash_loses_nothing() -> None:
 @pytest.mark.thorough
 def test_the_scripts_find_an_entry_that_returns() -> None:
     [finding] = judge_adapter(queued_adapter("trust-returned-entries"), only=["scripts"], servers=5).findings
-    assert finding.rule == "Acknowledged Entries Stay"
+    assert finding.requirement == "Acknowledged Entries Stay"
     assert replay_schedule(queued_adapter("trust-returned-entries"), finding.main.saved).verdict == "reject"
     assert replay_schedule(queued_adapter(), finding.main.saved).violation is None
 

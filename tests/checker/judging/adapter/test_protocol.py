@@ -84,7 +84,7 @@ def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> Non
         cluster = AdapterCluster(adapter, ClusterSetup(("1",)))
         cluster.execute_at("timeout", "1")
     assert cluster.violation is not None
-    assert cluster.violation.rule == "No Panic"
+    assert cluster.violation.requirement == "No Panic"
     with closing(AdapterProcess(program(text))) as adapter:
         adapter.ask(BEGIN)
         with pytest.raises(StoppedError, match=reason):
@@ -306,11 +306,11 @@ def test_a_bad_answer_after_the_start_gives_no_verdict_about_the_library(name: s
 def test_an_error_is_a_rejection() -> None:
     judgement = sampled(Changed(answering("heartbeat", {"error": "index out of range"})))
     assert judgement.violation is not None
-    assert (judgement.violation.rule, judgement.violation.reason) == ("No Panic", "index out of range")
+    assert (judgement.violation.requirement, judgement.violation.reason) == ("No Panic", "index out of range")
     assert judgement.findings[0].main.length == 1
 
 
-def test_unsupported_events_are_left_out_and_reported() -> None:
+def test_unsupported_events_are_skipped_and_reported() -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         if request["do"] == "begin":
             return {**ask(request), "can": []}
@@ -318,7 +318,7 @@ def test_unsupported_events_are_left_out_and_reported() -> None:
 
     judgement = sampled(Changed(change), 1_000)
     assert judgement.is_accepted
-    assert "the request crash: no disk" in judgement.left_out
+    assert "the request crash: no disk" in map(str, judgement.skipped)
     assert "restarts" not in judgement.statistics
 
 
@@ -341,4 +341,4 @@ def test_the_command_line_of_the_reference_adapter() -> None:
     with scripted([*COMMAND, "--mutant", "half-rounded-up"], "1234") as cluster:
         two_halves(cluster)
     assert cluster.implementation == "raftimpl, mutant half-rounded-up"
-    assert cluster.violation.rule == "Election Safety"
+    assert cluster.violation.requirement == "Election Safety"

@@ -157,7 +157,7 @@ def test_the_search_reaches_a_stale_read_with_this_cause(rules: type[Raft], read
     cluster = led_by_1(rules, "12345")
     cut_off_reader(cluster, reader, Rng(1))
     found = reproduce_violation(cluster)
-    assert (found.symptom.rule, found.guards) == ("Linearizable Reads", {UNCONFIRMED_READ})
+    assert (found.symptom.requirement, found.guards) == ("Linearizable Reads", {UNCONFIRMED_READ})
 
 
 @pytest.mark.parametrize("group", ["234", "324"])

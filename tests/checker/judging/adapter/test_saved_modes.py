@@ -14,7 +14,7 @@ from raftproof.judging.adapter import ScriptedCluster, replay_schedule
 from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
-from raftproof.judging.adapter.reproductions.numbered_steps import story_of
+from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
 from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule, saved_schedule, write_schedule
 from raftproof.judging.judgement import Violation
 from raftproof.kit import Cluster
@@ -80,7 +80,7 @@ def test_the_explorer_follows_a_forwarded_read_that_arrives_twice(tmp_path):
     for _ in range(3):
         cluster.deliver(forwarded)
     end = len(cluster.executed)
-    saved = saved_schedule(FinishedRun(cluster), end, Violation("", "", "", ""), story_of(cluster, end), {})
+    saved = saved_schedule(FinishedRun(cluster), end, Violation("", "", "", ""), number_steps(cluster, end), {})
     write_schedule(saved, tmp_path / "schedule.json")
     page, _ = library_page(ReferenceAdapter(), tmp_path / "schedule.json", None, is_live=True)
     assert len(page.narration.steps) == len(saved.events)

@@ -34,7 +34,7 @@ from tests.support.seeds import discover
 def test_the_reference_is_accepted(servers: int | None) -> None:
     judgement = judge_adapter(ReferenceAdapter(), effort=0.02, servers=servers)
     assert judgement.is_accepted, str(judgement)
-    assert not any("script" in line for line in judgement.left_out)
+    assert not any("script" in line for line in map(str, judgement.skipped))
 
 
 def plain(request: Mapping[str, Any], ask: Ask) -> Any:
@@ -50,7 +50,7 @@ def test_the_report_names_missing_capabilities() -> None:
     judgement = sampled(Changed(plain), only=())
     assert judgement.is_accepted, str(judgement)
     assert ("removal of the leader", "not declared", 'capability "change"') in judgement.unseen_inputs
-    assert not any("hash" in line for line in judgement.left_out)
+    assert not any("hash" in line for line in map(str, judgement.skipped))
     for gap in ("but the state machine was not checked", "membership changes or reads"):
         assert gap in judgement.headline
 
@@ -104,7 +104,7 @@ def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.Mo
     monkeypatch.delitem(SCRIPTS, "late-votes")
     judgement = by_scripts(Changed(plain), 5, network="unordered")  # now only Figure 8 suits this network
     assert judgement.verdict == "inconclusive"
-    assert any("script figure-8: server 2 acknowledges no old entry" in line for line in judgement.left_out)
+    assert any("script figure-8: server 2 acknowledges no old entry" in line for line in map(str, judgement.skipped))
 
 
 @pytest.mark.thorough
@@ -120,7 +120,7 @@ def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
-def test_a_size_that_cannot_begin_is_left_out(has_bug: bool) -> None:
+def test_a_size_that_cannot_begin_is_skipped(has_bug: bool) -> None:
     def only_three(request: Mapping[str, Any], ask: Ask) -> Any:
         if len(request.get("servers", "")) > 3:
             return {"unsupported": "only 3"}
@@ -128,7 +128,7 @@ def test_a_size_that_cannot_begin_is_left_out(has_bug: bool) -> None:
 
     judgement = discover(
         lambda seed: sampled(Changed(only_three), 1_000, servers=None, seed=seed),
-        lambda judgement: any(line.endswith("servers: only 3") for line in judgement.left_out),
+        lambda judgement: any(line.endswith("servers: only 3") for line in map(str, judgement.skipped)),
     )
     assert judgement.verdict == ("reject" if has_bug else "accept")
 

@@ -8,7 +8,7 @@ from raftproof.judging.history import ClientCall, Model
 
 
 def is_linearizable(model: Model, calls: Sequence[ClientCall]) -> bool:
-    """Try all. The operations of unknown outcome may be left out."""
+    """Try all. The operations of unknown outcome may be omitted."""
     known = [call for call in calls if call.completed is not None]
     unknown = [call for call in calls if call.completed is None]
     return any(

@@ -51,7 +51,7 @@ def test_the_verdict(name: str, model: str | None, line: int | None) -> None:
     assert judgement.verdict == ("accept" if line is None else "reject"), str(judgement)
     if judgement.violation:
         assert judgement.violation.where.startswith(f"line {line}"), str(judgement)
-        assert judgement.violation.rule == "linearizability"
+        assert judgement.violation.requirement == "linearizability"
 
 
 def test_the_table_has_every_file() -> None:

@@ -87,7 +87,7 @@ def test_json_names_the_cause_and_the_saved_file(tmp_path: Path) -> None:
     document = json.loads((tmp_path / "result.json").read_text(encoding="utf-8"))
     (finding,) = document["details"]["findings"]
     (found,) = finding["reproductions"]
-    assert (document["verdict"], finding["kind"], found["rule"]) == ("reject", "safety", "Election Safety")
+    assert (document["verdict"], finding["kind"], found["requirement"]) == ("reject", "safety", "Election Safety")
     assert [cause["guard"] for cause in found["causes"]] == ["lead-without-a-quorum"]
     assert "leader" in found["steps"][str(found["causes"][0]["step"])]
     assert json.loads((tmp_path / found["file"]).read_text(encoding="utf-8"))["events"] == found["events"]
@@ -123,7 +123,7 @@ def test_entries_that_differ_only_in_their_data_look_different(prefix: str) -> N
 
     adapter = Changed(change_the_data)
     judgement = replayed(adapter, schedule_of(send_a_write, adapter))
-    assert judgement.violation.rule == "Log Matching"
+    assert judgement.violation.requirement == "Log Matching"
     end = " ".join(report_text(adapter_report(judgement)).partition("At the end")[2].split())
     first, second, _ = re.findall(r"log (\[.*?\])", end)
     assert first != second

@@ -122,9 +122,9 @@ def test_the_whole_contradiction_is_on_the_first_screen(name: str) -> None:
         assert overlap == (first.completed > second.invoked), "the picture must keep the order of the events"
 
 
-def test_the_time_between_distant_operations_is_visibly_left_out() -> None:
-    assert "1,200 events are left out" in picture(CONTRADICTIONS["far-apart"]())
-    assert "left out" not in picture(examined("stale-read.log", "jepsen"))
+def test_the_time_between_distant_operations_is_visibly_omitted() -> None:
+    assert "1,200 events are omitted" in picture(CONTRADICTIONS["far-apart"]())
+    assert "omitted" not in picture(examined("stale-read.log", "jepsen"))
 
 
 def test_a_cycle_has_arrows_and_their_reasons() -> None:

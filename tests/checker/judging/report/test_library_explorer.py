@@ -49,6 +49,6 @@ def test_a_schedule_can_be_continued_in_other_ways(name: str, tmp_path: Path, re
         findings = discover(lambda seed: sampled(mutant(name), 30_000, seed=seed, fail_fast=True).findings)
         write_schedule(findings[0].main.saved, file)
     page, explorer = library_page(ReferenceAdapter(MUTANTS[name].variant), file, None, is_live=True)
-    assert page.narration.title.endswith(f"breaks {read_schedule(file).rule}")
+    assert page.narration.title.endswith(f"breaks {read_schedule(file).requirement}")
     assert len(explorer.page(".".join(page.ids[:-1])).options) > 1
     assert main(["explorer", str(file), *adapter, "--html", str(tmp_path / "page.html")]) == 0

@@ -73,7 +73,9 @@ def test_a_legal_run_has_no_violation(case: str) -> None:
 @pytest.mark.parametrize("case", VIOLATED)
 def test_a_violation_is_found(case: str) -> None:
     events, rule, detail = VIOLATED[case]
-    assert [(each.symptom.rule, each.symptom.detail) for each in violations_in(run_of(*events))] == [(rule, detail)]
+    assert [(each.symptom.requirement, each.symptom.detail) for each in violations_in(run_of(*events))] == [
+        (rule, detail)
+    ]
 
 
 def test_half_of_the_disks_are_no_majority() -> None:
@@ -88,7 +90,7 @@ def test_a_library_may_skip_only_the_indexes_that_all_servers_skip() -> None:
 
 def test_only_an_ignorable_violation_lets_a_later_one_count() -> None:
     events = [applies(0, 1, X1), applies(0, 1, X1), leads(0, 1), leads(1, 1), applies(1, 1, X2)]
-    assert [each.symptom.rule for each in violations_in(run_of(*events))] == [IN_ORDER, "Election Safety"]
+    assert [each.symptom.requirement for each in violations_in(run_of(*events))] == [IN_ORDER, "Election Safety"]
 
 
 def test_failures_differ_by_their_line() -> None:

@@ -48,7 +48,9 @@ def test_the_tutorial_shows_this_finding(request: pytest.FixtureRequest) -> None
     text = report_text(report, is_brief=True)
     tutorial = (ROOT / "docs/tutorials/lab.md").read_text()
     assert text[text.index("  Only the RPCs") : text.index("  At the end")] in tutorial
-    assert " ".join(text[text.index("   rule") : text.index("  Only the RPCs")].split()) in " ".join(tutorial.split())
+    assert " ".join(text[text.index("   property") : text.index("  Only the RPCs")].split()) in " ".join(
+        tutorial.split()
+    )
 
 
 def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:
@@ -62,7 +64,7 @@ def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:
     assert ElementTree.fromstring(junit_report(report))[0].get("failures") == "2"
 
 
-def test_unreadable_fields_lose_the_cause_but_not_the_story() -> None:
+def test_unreadable_fields_lose_the_cause_but_not_the_narration() -> None:
     events = [each for each in recorded_events() if each.kind != "state"]
     text = report_text(report_of([events[0], RunEvent("unreadable", text="no vote field"), *events[1:]]))
     assert "no vote field" in text
@@ -89,16 +91,16 @@ def test_the_recording_is_that_of_the_simulation(tmp_path: Path, request: pytest
     assert report_text(report_of(list(run.events))) == report_text(report_of(recorded_events()))
 
 
-def test_an_unreadable_story_shows_who_proposed_a_command_and_invents_no_term() -> None:
+def test_an_unreadable_narration_shows_who_proposed_a_command_and_invents_no_term() -> None:
     events = [each for each in recorded_events() if each.kind not in ("state", "promise")]
     text = report_text(report_of([events[0], RunEvent("unreadable", text="no vote field"), *events[1:]]))
-    story, _, end = text.partition("At the end")
-    assert story.index("s0 gets the command x1") < story.index("s0 applies x1")
+    narration, _, end = text.partition("At the end")
+    assert narration.index("s0 gets the command x1") < narration.index("s0 applies x1")
     assert end.startswith(":")
     assert "log [x1]" in end
 
 
-def test_a_printed_judgement_tells_the_story() -> None:
+def test_a_printed_judgement_narrates_the_finding() -> None:
     text = str(report_of(recorded_events()).judgement)
     assert text.startswith("REJECT")
     assert "At the end" in text

@@ -179,7 +179,7 @@ JOINT_CONSENSUS = [
 ]  # fmt: skip
 """c is replaced by d at once. In between, a majority of both is needed: a and d are none of the first."""
 
-STORIES: dict[str, list[Record]] = {
+SAMPLES: dict[str, list[Record]] = {
     "election": ELECTION,
     "commitment": COMMITMENT,
     "truncation": TRUNCATION,
@@ -196,6 +196,6 @@ LEARNERS = {"membership": ["d"]}
 
 
 def file_of(name: str, **more: Any) -> list[Record]:
-    """The lines of a story: its header, and its steps."""
+    """The lines of a sample: its header, and its steps."""
     learners = {"learners": LEARNERS[name]} if name in LEARNERS else {}
-    return [header(**learners, **more), *STORIES[name]]
+    return [header(**learners, **more), *SAMPLES[name]]

@@ -21,7 +21,7 @@ def verdict(path: Path) -> str:
     except FormatError as error:
         return f"refused in line {error.line}"
     first = judgement.violation or next((difference.first for difference in judgement.deviations), None)
-    return f"{judgement.verdict}, {first.where}: {first.rule}" if first else judgement.verdict
+    return f"{judgement.verdict}, {first.where}: {first.requirement}" if first else judgement.verdict
 
 
 def test_the_verdicts_are_known(request: pytest.FixtureRequest) -> None:

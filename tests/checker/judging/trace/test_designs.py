@@ -200,7 +200,7 @@ def test_only_unsafe_variants_deviate(name: str, tmp_path: Path) -> None:
 def test_a_sole_voter_must_not_lead_the_term_of_another_leader(tmp_path: Path) -> None:
     judgement = judged(tmp_path, [*SHRINKING, *removal_arrives(1), of_a("heartbeat", 1, "leader", 1, 2, voted="b")])
     assert judgement.violation is not None
-    assert judgement.violation.rule == "Election Safety"
+    assert judgement.violation.requirement == "Election Safety"
 
 
 def test_a_sole_voter_that_commits_a_late_entry_can_lose_it(tmp_path: Path) -> None:
@@ -229,7 +229,7 @@ def test_a_sole_voter_that_commits_a_late_entry_can_lose_it(tmp_path: Path) -> N
     judgement = judged(tmp_path, records)
     assert [deviation.guard for deviation in judgement.deviations] == ["know-more-after-restart"]
     assert judgement.violation is not None
-    assert judgement.violation.rule == "Leader Completeness"
+    assert judgement.violation.requirement == "Leader Completeness"
 
 
 def test_the_proof_does_not_need_the_vote_of_a_candidate() -> None:

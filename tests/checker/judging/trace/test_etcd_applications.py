@@ -26,7 +26,7 @@ def named(events: list[Event], name: str) -> list[Event]:
 
 def broken_rule(judgement: Judgement) -> str:
     assert judgement.violation, str(judgement)
-    return judgement.violation.rule
+    return judgement.violation.requirement
 
 
 def with_effect(events: list[Event], position: int) -> Event:

@@ -153,7 +153,7 @@ def test_a_guard_that_is_not_true(rule: str, guard: str, records: list[Record], 
     file.write_text("".join(json.dumps(record) + "\n" for record in [header(), *records]), encoding="utf-8")
     judgement = judge_trace(file, strict=True)
     assert judgement.violation is not None, str(judgement)
-    assert judgement.violation.rule == rule, str(judgement)
+    assert judgement.violation.requirement == rule, str(judgement)
     assert guard in judgement.violation.reason
     assert judgement.checked == len(records) - 1
 
@@ -179,5 +179,5 @@ def test_a_change_is_not_applied_before_it_is_committed(tmp_path: Path) -> None:
     file.write_text("\n".join([*lines[: place - 1], json.dumps(early)]) + "\n", encoding="utf-8")
     judgement = judge_trace(file, "etcd")
     assert judgement.violation is not None, str(judgement)
-    assert (judgement.violation.rule, judgement.checked) == ("Apply", place - 1), str(judgement)
+    assert (judgement.violation.requirement, judgement.checked) == ("Apply", place - 1), str(judgement)
     assert "it knows them to be committed" in judgement.violation.reason

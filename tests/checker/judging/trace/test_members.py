@@ -190,7 +190,7 @@ def test_a_violated_property_is_rejected_even_if_all_guards_are_waived(what: str
     steps, violated = REJECTED[what]
     judgement = judged(tmp_path, trace(steps, mode), allow=GUARDS)
     assert judgement.violation is not None, str(judgement)
-    assert (judgement.violation.rule, judgement.checked) == (violated, len(steps) - 1)
+    assert (judgement.violation.requirement, judgement.checked) == (violated, len(steps) - 1)
 
 
 # The same in the format of etcd's raft

@@ -51,7 +51,7 @@ def findings(directory: Path, steps: list[Record], **settings: object) -> list[s
     """Return the false guards of a trace, followed by the violated property."""
     judgement = judged(directory, [header(**settings), *steps])
     assert judgement.verdict != "inconclusive", judgement
-    violated = [judgement.violation.rule] if judgement.violation else []
+    violated = [judgement.violation.requirement] if judgement.violation else []
     return [deviation.guard for deviation in judgement.deviations] + violated
 
 

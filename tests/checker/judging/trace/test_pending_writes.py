@@ -74,7 +74,7 @@ def test_a_disk_has_only_what_was_in_memory(name: str, tmp_path: Path) -> None:
     steps, guards, violated = TRACES[name]
     judgement = judged(tmp_path, [*PENDING, *steps])
     assert [each.guard for each in judgement.deviations] == guards
-    assert (judgement.violation and judgement.violation.rule) == violated
+    assert (judgement.violation and judgement.violation.requirement) == violated
 
 
 def test_another_server_may_lead_a_term_that_nobody_has_seen(tmp_path: Path) -> None:

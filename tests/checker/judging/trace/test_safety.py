@@ -33,7 +33,7 @@ def outcome(validator: SafetyValidator, steps: Sequence[TraceStep]) -> tuple[int
         violation = next(filter(None, map(validator.step, steps)), None)
     except (InconclusiveError, MalformedStepError) as error:
         return validator.checked, repr(error)
-    return validator.checked, f"{violation.rule}: {violation.reason}" if violation else ""
+    return validator.checked, f"{violation.requirement}: {violation.reason}" if violation else ""
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ def verdict(directory: Path, steps: list[Step]) -> str:
     file = directory / "trace.jsonl"
     file.write_text("".join(json.dumps(record) + "\n" for record in (trace.header("123"), *steps)))
     judgement = judge_trace(file)
-    return judgement.violation.rule if judgement.violation else judgement.verdict
+    return judgement.violation.requirement if judgement.violation else judgement.verdict
 
 
 def first(steps: list[Step], field: str) -> Any:

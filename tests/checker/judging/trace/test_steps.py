@@ -22,7 +22,7 @@ from tests.checker.judging.trace.sample_traces import (
     LEAVE,
     MEMBERSHIP,
     OTHER_CHANGE,
-    STORIES,
+    SAMPLES,
     Record,
     append,
     ask,
@@ -68,12 +68,12 @@ def with_change(records: list[Record], place: int, path: str, value: Any) -> lis
     return changed
 
 
-@pytest.mark.parametrize("name", STORIES)
+@pytest.mark.parametrize("name", SAMPLES)
 @pytest.mark.parametrize("network", ["duplicating", "unordered", "fifo"])
 def test_legal_steps_are_accepted(name: str, network: str, tmp_path: Path) -> None:
     judgement = judged(tmp_path, file_of(name, network=network))
     assert judgement.is_accepted, str(judgement)
-    assert judgement.checked == len(STORIES[name])
+    assert judgement.checked == len(SAMPLES[name])
 
 
 REFUSED: Record = {"type": "AppendEntriesResponse", "from": "c", "to": "a", "term": 1, "success": False}
@@ -169,16 +169,16 @@ def test_a_change_breaks_a_rule(
 ) -> None:
     """`rule` is that of the first difference, `answer` the violated property; without one, the verdict."""
     records = with_change(file_of(name), place, path, value)
-    require_difference(tmp_path, records, len(STORIES[name]) + place, rule, answer)
+    require_difference(tmp_path, records, len(SAMPLES[name]) + place, rule, answer)
 
 
 def require_difference(directory: Path, records: list[Record], steps: int, rule: str, answer: str) -> None:
     """Check that a trace is rejected by `rule` after some steps if judged strictly, and its answer if not."""
     strict = judged(directory, records, strict=True)
     assert strict.violation is not None
-    assert (strict.violation.rule, strict.checked) == (rule, steps), str(strict)
+    assert (strict.violation.requirement, strict.checked) == (rule, steps), str(strict)
     judgement = judged(directory, records)
-    assert (judgement.violation.rule if judgement.violation else judgement.verdict) == answer, str(judgement)
+    assert (judgement.violation.requirement if judgement.violation else judgement.verdict) == answer, str(judgement)
     assert answer == "Log Matching" or judgement.deviations[0].first == strict.violation
     assert judgement.checked >= steps
 
@@ -277,8 +277,8 @@ def test_harm_is_found_after_a_difference(options: list[str], code: int, tmp_pat
 def test_the_harm_is_named_and_the_difference_listed(tmp_path: Path) -> None:
     judgement = judged(tmp_path, [*BEHIND, LEADS_WITHOUT_IT])
     assert judgement.violation is not None
-    assert judgement.violation.rule == "Leader Completeness"
-    assert [(one.first.rule, one.count) for one in judgement.deviations] == [("HandleRequestVote", 1)]
+    assert judgement.violation.requirement == "Leader Completeness"
+    assert [(one.first.requirement, one.count) for one in judgement.deviations] == [("HandleRequestVote", 1)]
 
 
 def test_a_state_that_is_unknown_after_a_difference_is_inconclusive(tmp_path: Path) -> None:
@@ -291,7 +291,7 @@ def test_a_state_that_is_unknown_after_a_difference_is_inconclusive(tmp_path: Pa
 def test_a_difference_is_listed_once_and_counted(tmp_path: Path) -> None:
     judgement = judged(tmp_path, [*BEHIND[:-1], *[step("a", "other", LEADS, ask("ab", 2, 1, 1, "PreVote"))] * 3])
     (difference,) = judgement.deviations
-    assert (difference.first.rule, difference.count) == ("RequestPreVote", 3)
+    assert (difference.first.requirement, difference.count) == ("RequestPreVote", 3)
 
 
 def test_an_unknown_rule_is_not_allowed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -306,7 +306,7 @@ def test_a_change_while_one_is_in_flight(tmp_path: Path) -> None:
     steps = [step("a", "propose", state(1, "a", "leader", 1, 3), log=log(2, OTHER_CHANGE))]
     judgement = judged(tmp_path, [header(learners=["d"]), *MEMBERSHIP[:-5], *steps], strict=True)
     assert judgement.violation is not None
-    assert judgement.violation.rule == "ChangeConfiguration", str(judgement)
+    assert judgement.violation.requirement == "ChangeConfiguration", str(judgement)
 
 
 @pytest.mark.parametrize("who", ["b", "d"])
@@ -325,7 +325,7 @@ def test_data_is_the_same_wherever_an_entry_appears(tmp_path: Path) -> None:
         records = with_change(file_of("commitment"), place, path, "other")
         judgement = judged(tmp_path, records)
         assert judgement.violation is not None, path
-        assert judgement.violation.rule == "Log Matching"
+        assert judgement.violation.requirement == "Log Matching"
 
 
 AGAIN = [*COMMITMENT, COMMITMENT[-3]]
@@ -351,7 +351,7 @@ def test_networks(steps: list[Record], accepting: set[str], network: str, tmp_pa
         judgement = judged(tmp_path, [header(**more), *steps[:-1], again], **options)
         assert judgement.is_accepted == (network in accepting), str(judgement)
         if judgement.violation:
-            assert judgement.violation.rule == "Network"
+            assert judgement.violation.requirement == "Network"
 
 
 def test_the_example_of_the_document_is_accepted(tmp_path: Path) -> None:
@@ -398,7 +398,7 @@ def test_traces_of_mutants_are_not_accepted(mutant: str, rule: str, tmp_path: Pa
     assert 1 in codes  # the first walk that shows the bug
     judgement = judge_trace(file, strict=True)
     assert judgement.violation is not None, str(judgement)
-    assert judgement.violation.rule == rule, str(judgement)
+    assert judgement.violation.requirement == rule, str(judgement)
     assert judge_trace(file).verdict in ("reject", "deviates")
 
 

@@ -171,7 +171,7 @@ def test_stated_timers_are_checked(cluster_of: Callable[..., Cluster]) -> None:
 
 def test_the_report_says_why_there_are_no_ticks(cluster_of: Callable[..., Cluster]) -> None:
     judgement = judge_adapter(cluster_of(timing=LibraryTiming(0.15, 0.15, 0.3)), only=["self-check"])
-    assert any(reason.startswith('the capability "tick": the kit could not') for reason in judgement.left_out)
+    assert any(reason.startswith('the capability "tick": the kit could not') for reason in map(str, judgement.skipped))
 
 
 def test_a_call_that_the_library_gives_up_is_named(cluster_of: Callable[..., Cluster]) -> None:

@@ -91,13 +91,13 @@ async def follower_has_a_later_term(world: Nodes, recording: RecordedRun) -> Non
 
 
 @cache
-def recorded(story: Callable[[Nodes, RecordedRun], Awaitable[None]], seed: int) -> RecordedRun:
+def recorded(scenario: Callable[[Nodes, RecordedRun], Awaitable[None]], seed: int) -> RecordedRun:
     async def main() -> RecordedRun:
         world = Nodes(
             3, Limits(snapshot_entries=4, catch_up_entries=1, retained_entries=0), seed, pre_vote=seed % 2 == 1
         )
         recording = RecordedRun(world)
-        await story(world, recording)
+        await scenario(world, recording)
         for driver in world.up.values():
             driver.stop()
         await asyncio.gather(*world.tasks.values())

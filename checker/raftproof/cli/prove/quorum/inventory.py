@@ -145,13 +145,13 @@ class Inventory:
 
     def require_running(self, down: Collection[str]) -> None:
         """Raise UsageError if the input contradicts the assumption that all servers outside `down` are running."""
-        doubts = {server.name: self._find_doubt(server) for server in self.servers if server.name not in down}
-        if names := [name for name, doubt in doubts.items() if doubt]:
-            reasons = printable("; ".join(doubts[name] for name in names))
+        problems = {server.name: self._find_problem(server) for server in self.servers if server.name not in down}
+        if names := [name for name, problem in problems.items() if problem]:
+            reasons = printable("; ".join(problems[name] for name in names))
             advice = ", or else replace the node list with --zones east=a+b,west=c" if self.documents.nodes else ""
             raise UsageError(f"{reasons}: add --down {','.join(names)} if etcd is not running there{advice}")
 
-    def _find_doubt(self, server: InventoryServer) -> str:
+    def _find_problem(self, server: InventoryServer) -> str:
         if not server.has_started:
             return f"the member {server.name} has not started"
         if server.node:

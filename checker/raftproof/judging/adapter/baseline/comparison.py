@@ -61,7 +61,7 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
     if alike:
         remark = "its schedule fails with another cause, or without an ingredient that the entry needs"
     elif run.cluster.violation:
-        remark = f"its schedule now violates {run.cluster.violation.rule}"
+        remark = f"its schedule now violates {run.cluster.violation.requirement}"
     else:
         remark = problem_of_replay(schedule, run)
     return CheckedEntry(number, entry, "outdated" if remark else "fixed", remark=remark)

@@ -39,7 +39,7 @@ class Due(NamedTuple):
     is_met_later: Callable[[Turn], bool] | None = None
 
 
-Rule = Callable[[Turn], Iterator[Due]]
+DutyCheck = Callable[[Turn], Iterator[Due]]
 
 Subject = Literal["leader", "other", "any"]
 """The servers that have a duty, by their role at the start of a turn."""
@@ -50,7 +50,7 @@ class Duty:
     """A named rule.
 
     Attributes:
-        rule: A function that yields the occasions on which the duty falls due in a turn. The duty takes its name and
+        check: A function that yields the occasions on which the duty falls due in a turn. The duty takes its name and
             its description from this function.
         subject: The servers that have the duty.
         inputs: The inputs at which the duty can fall due. If empty, it can fall due at any input.
@@ -60,7 +60,7 @@ class Duty:
         waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.
     """
 
-    rule: Rule
+    check: DutyCheck
     subject: Subject
     inputs: Collection[Input]
     neglect: str
@@ -70,12 +70,12 @@ class Duty:
 
     @cached_property
     def name(self) -> str:
-        return self.rule.__name__.replace("_", "-")
+        return self.check.__name__.replace("_", "-")
 
     @property
     def demand(self) -> str:
         """What a server must do, in one sentence."""
-        return (inspect.getdoc(self.rule) or "").partition("\n\n")[0].replace("\n", " ")
+        return (inspect.getdoc(self.check) or "").partition("\n\n")[0].replace("\n", " ")
 
 
 def duty(
@@ -85,6 +85,6 @@ def duty(
     source: str,
     step_lemmas: tuple[str, ...] = (),
     waits_for_disk: bool = True,
-) -> Callable[[Rule], Duty]:
+) -> Callable[[DutyCheck], Duty]:
     """Return a decorator that turns a rule into a `Duty`. The arguments become the attributes of the duty."""
-    return lambda rule: Duty(rule, subject, inputs, neglect, source, step_lemmas, waits_for_disk)
+    return lambda check: Duty(check, subject, inputs, neglect, source, step_lemmas, waits_for_disk)

@@ -185,7 +185,7 @@ class DutyMonitor:
 
     def _check(self, turn: Turn, waits_for_disk: bool) -> None:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
-            for due in duty.rule(turn):
+            for due in duty.check(turn):
                 if due.is_met or due.is_met_later is None or turn.refused:
                     self._count(duty, due, turn)
                 else:

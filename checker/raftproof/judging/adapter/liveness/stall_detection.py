@@ -51,7 +51,7 @@ HEARTBEAT_ROUNDS = range(1, 5)
 
 MAX_LOOP_EVENTS = 30
 
-RULES = {
+PROPERTY_OF_GOAL = {
     "election": properties.AVAILABILITY,
     "commit": properties.AVAILABILITY,
     "stability": properties.LEADER_STABILITY,
@@ -294,8 +294,8 @@ class Recovery:
         reason += f": {cause}" if cause and cause.is_promised else ""
         reason += ", until it has been elected again" if unmet.goal == "change" else ""
         without = f" without {listed(schedule.down)}" if schedule.down else ""
-        rule = RULES.get(unmet.goal, properties.LIVENESS)
-        cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
+        requirement = PROPERTY_OF_GOAL.get(unmet.goal, properties.LIVENESS)
+        cluster.violation = Violation(f"the recovery{without}", "no more faults", requirement.name, reason)
         obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
         return Stall(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
 

@@ -171,7 +171,7 @@ class LibraryCheck:
             self.faults[symptom] = shrunk_reproduction(self.adapter, found, SHRINK_REQUESTS, self._is_late)
 
     def _search(self, exploration: Exploration) -> ExplorationSummary:
-        known = self.allowed | {symptom.rule for symptom in self.faults}
+        known = self.allowed | {symptom.requirement for symptom in self.faults}
         must_reach = exploration.must_reach or None
         search = LibraryExploration(self.adapter, exploration.bounds, known, must_reach, self.max_steps, self.deadline)
         try:
@@ -183,13 +183,13 @@ class LibraryCheck:
     def _collect_faults(self, run: FinishedRun, found_by: str) -> None:
         deviations = run.cluster.validator.deviations
         unsafe = {guard for guard, deviation in deviations.items() if deviation.is_unsafe} - self.allowed
-        symptoms = [symptom for symptom, _ in deviation_symptoms(run.cluster) if symptom.rule in unsafe]
+        symptoms = [symptom for symptom, _ in deviation_symptoms(run.cluster) if symptom.requirement in unsafe]
         if ending := violation_symptom(run):
             symptoms.append(ending)
         for symptom in symptoms:
             found = reproduction_of(run, symptom, found_by)
             if symptom.kind == "adapter":
-                error = NoResponseError if symptom.rule == TIMELY_RESPONSES else AdapterError
+                error = NoResponseError if symptom.requirement == TIMELY_RESPONSES else AdapterError
                 raise error(found.violation.reason)
             self.faults.setdefault(symptom, found)
 

@@ -22,7 +22,7 @@ SUBJECTS = {
     "joint": "change_voters",
     "pre_vote": "pre_vote",
 }
-"""The capability for each bound that is the subject of its explorations. Without it, they are left out."""
+"""The capability for each bound that is the subject of its explorations. Without it, they are skipped."""
 
 DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
 """The same for bounds without which an exploration still says much."""

@@ -75,7 +75,7 @@ class AdapterResult(BaseResult):
         if self.verdict != "violated":
             return self.conclusion.headline
         first = self.findings[0]
-        return f"VIOLATED: {first.rule}, after {counted(len(first.main.saved.steps), 'step')}."
+        return f"VIOLATED: {first.requirement}, after {counted(len(first.main.saved.steps), 'step')}."
 
     def __str__(self) -> str:
         return f"{printable(self.headline)}\n\n{report_module('judging.report.explorations').result_text(self)}"

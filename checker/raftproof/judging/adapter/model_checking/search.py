@@ -237,7 +237,7 @@ class LibraryExploration:
             raise UnsoundHashError("a counterexample cannot be reproduced", lines)
         self.runs.append(run)
         if cluster.violation is not None:
-            return f"{cluster.violation.rule} is violated"
+            return f"{cluster.violation.requirement} is violated"
         if GUARDS.keys() & unsafe <= self._allowed:
             return "after a deviation, the state of a server is unknown"
         self._allowed |= GUARDS.keys() & unsafe

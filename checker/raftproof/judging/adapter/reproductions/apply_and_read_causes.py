@@ -7,36 +7,36 @@ These mistakes are looked for only after a violation, so they never decide a ver
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.guards import UNCONFIRMED_READ
 from raftproof.oracle.steps import InstallSnapshot, LogChange, Other, ReadAnswer
 
 UNGUARDED = "Unguarded"
-"""The rule of these causes, in place of an action of the specification."""
+"""The requirement of these causes, in place of an action of the specification."""
 
 
-def blame(step: StoryStep, name: str, reason: str) -> list[DeviatingStep]:
+def blame(step: NumberedStep, name: str, reason: str) -> list[DeviatingStep]:
     violation = Violation(f"step {step.number:,}", str(step.reported), UNGUARDED, reason)
     return [DeviatingStep(step.number, Deviation(violation, name, is_unsafe=True))]
 
 
-def applied_after(step: StoryStep, before: int) -> int:
+def applied_after(step: NumberedStep, before: int) -> int:
     """Return the number of entries in a server's state machine after a step, given the number before the step."""
     if step.reported and step.reported.applied:
         return step.reported.applied.keep + len(step.reported.applied.entries)
     return 0 if step.reported and step.reported.event == "start" else before
 
 
-def find_apply_mistake(story: Sequence[StoryStep]) -> list[DeviatingStep]:
+def find_apply_mistake(steps: Sequence[NumberedStep]) -> list[DeviatingStep]:
     """Return the mistake of a last step whose state machine does not get the next committed entries of its own log."""
-    last = story[-1]
+    last = steps[-1]
     if last.reported is None or (applied := last.reported.applied) is None:
         return []
     starts = last.reported.event == "start"
     had = 0
-    for step in story[:-1]:
+    for step in steps[:-1]:
         if step.server == last.server and not starts:
             had = applied_after(step, had)
     if applied.keep < had:
@@ -46,7 +46,7 @@ def find_apply_mistake(story: Sequence[StoryStep]) -> list[DeviatingStep]:
     return find_wrong_entry(last, applied)
 
 
-def find_wrong_entry(step: StoryStep, applied: LogChange) -> list[DeviatingStep]:
+def find_wrong_entry(step: NumberedStep, applied: LogChange) -> list[DeviatingStep]:
     """Kits number the applied entries in their order, so a skipped or repeated entry shows only in the content."""
     for index, entry in enumerate(applied.entries, applied.keep + 1):
         places = [place for place, logged in enumerate(step.log, 1) if logged == entry]
@@ -70,12 +70,12 @@ class StaleRead(NamedTuple):
     needed: int
 
 
-def find_stale_read(story: Sequence[StoryStep]) -> StaleRead | None:
+def find_stale_read(steps: Sequence[NumberedStep]) -> StaleRead | None:
     """Return the oldest read that the last step answers without an entry that was applied before the read began."""
-    last = story[-1]
+    last = steps[-1]
     answers = {answer.read: answer for answer in last.reported.answers} if last.reported else {}
     most_applied = 0
-    for step in story:
+    for step in steps:
         answer = answers.get(step.reported.read or "") if step.reported and step.server == last.server else None
         if answer and answer.applied < most_applied:
             return StaleRead(answer, step.number, most_applied)
@@ -83,11 +83,11 @@ def find_stale_read(story: Sequence[StoryStep]) -> StaleRead | None:
     return None
 
 
-def find_serving_step(story: Sequence[StoryStep], read: StaleRead) -> StoryStep | None:
+def find_serving_step(steps: Sequence[NumberedStep], read: StaleRead) -> NumberedStep | None:
     """Return the last step in which a leader can have released a read: as the reader, or by a reply to the reader."""
-    since = [step for step in story if step.number >= read.began]
+    since = [step for step in steps if step.number >= read.began]
     sent_by_leader = {sent.id: step for step in since if step.after.role == "leader" for sent in step.sends}
-    for step in reversed([step for step in since if step.server == story[-1].server]):
+    for step in reversed([step for step in since if step.server == steps[-1].server]):
         if "leader" in (step.before.role, step.after.role) and step.before.term == step.after.term:
             return step
         if type(message := step.executed.message) is Other and message.id in sent_by_leader:
@@ -95,7 +95,7 @@ def find_serving_step(story: Sequence[StoryStep], read: StaleRead) -> StoryStep 
     return None
 
 
-def blame_replaced_leader(serving: StoryStep, read: StaleRead, last: StoryStep) -> list[DeviatingStep]:
+def blame_replaced_leader(serving: NumberedStep, read: StaleRead, last: NumberedStep) -> list[DeviatingStep]:
     """Return the missing confirmation that the guard overlooks if the reader has since talked to the new leader."""
     reason = (
         f"answers read {read.answer.read}, for which no quorum can have confirmed the leader of term "
@@ -104,7 +104,7 @@ def blame_replaced_leader(serving: StoryStep, read: StaleRead, last: StoryStep) 
     return blame(last, UNCONFIRMED_READ, reason)
 
 
-def find_early_read(serving: StoryStep, read: StaleRead, last: StoryStep) -> list[DeviatingStep]:
+def find_early_read(serving: NumberedStep, read: StaleRead, last: NumberedStep) -> list[DeviatingStep]:
     """Return the mistake of answering by the commit index of a leader that has committed nothing in its term."""
     state = serving.after
     has_own_commit = any(entry.term == state.term for entry in serving.log[: state.commit])

@@ -9,7 +9,7 @@ from raftproof.judging.adapter.duties.timers import time_out
 from raftproof.judging.adapter.protocol import MODES
 from raftproof.judging.adapter.replay import FinishedRun
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of
-from raftproof.judging.adapter.reproductions.numbered_steps import story_of
+from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.findings.proof_layers import may_affect
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
@@ -55,7 +55,9 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
     needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
     if symptom.kind == "panic":  # one assertion may catch many bugs, but no argument tells which deviation led there
         unsafe = (deviation for event in executed for deviation in event.deviations if deviation.is_unsafe)
-        needs |= {f"the deviation {deviation.guard}" for deviation in unsafe if may_affect(deviation, symptom.rule)}
+        needs |= {
+            f"the deviation {deviation.guard}" for deviation in unsafe if may_affect(deviation, symptom.requirement)
+        }
     return FaultPattern(symptom.broad, frozenset(cause_of(run, symptom)), needs)
 
 
@@ -69,10 +71,10 @@ def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
             duty = stall.cause.duty.name
             cause.append(SAME_DUTY_WITHOUT_TICKS.get(duty, duty))
         return cause
-    last_step = deviation_kind(symptom.rule, [cluster.start, *cluster.executed][-1])
+    last_step = deviation_kind(symptom.requirement, [cluster.start, *cluster.executed][-1])
     if symptom.kind != "safety":  # the symptom of a panic already names its function
         return [f"a server at {input_of(last_step)}"]
-    causes = causes_of(symptom.rule, story_of(cluster, len(cluster.executed)), cluster.can)
+    causes = causes_of(symptom.requirement, number_steps(cluster, len(cluster.executed)), cluster.can)
     return [cause.deviation.guard for cause in causes] or [place_of(last_step)]
 
 

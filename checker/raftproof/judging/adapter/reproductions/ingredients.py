@@ -86,7 +86,7 @@ def ingredients_of_delivery(executed: Executed) -> Iterator[str]:
 
 
 def without_ingredient(schedule: Schedule, run: Sequence[Executed], ingredient: str) -> Schedule | None:
-    """Return a schedule without an ingredient of its run, or None if the ingredient cannot simply be left out."""
+    """Return a schedule without an ingredient of its run, or None if the ingredient cannot simply be omitted."""
     options = schedule.setup.options
     modes = {name: False for name, mode in MODES.items() if mode.title == ingredient}
     library = tuple(option for option in options.library if option_title(option[0]) != ingredient)

@@ -1,7 +1,7 @@
-"""The *story* of a run: its steps as all reports number them.
+"""The *steps* of a run: its steps as all reports number them.
 
-Each step that the adapter has reported is a step of the story, except the first start of each server. So is each
-request without a reported step, such as a crash, because a reader must see it. Only idle ticks are left out, and the
+Each step that the adapter has reported is a step of the steps, except the first start of each server. So is each
+request without a reported step, such as a crash, because a reader must see it. Only idle ticks are omitted, and the
 idle heartbeat intervals of a recovery.
 """
 
@@ -18,8 +18,8 @@ from raftproof.oracle.steps import InstallSnapshot, Message, TracedEntry, TraceS
 Log = tuple[TracedEntry, ...]
 
 
-class StoryStep(NamedTuple):
-    """A step of a story.
+class NumberedStep(NamedTuple):
+    """A step of a steps.
 
     Attributes:
         number: Its number, from 1. The first starts of the servers have the number 0.
@@ -72,9 +72,9 @@ def logs_after(steps: Iterable[TraceStep]) -> Iterator[Log]:
         yield log
 
 
-def story_of(cluster: AdapterCluster, requests: int, stall: Stall | None = None) -> list[StoryStep]:
-    """Return the story of the first requests of a run. It begins with the steps that have the number 0."""
-    story: list[StoryStep] = []
+def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = None) -> list[NumberedStep]:
+    """Return the steps of the first requests of a run. It begins with the steps that have the number 0."""
+    steps: list[NumberedStep] = []
     reported = enumerate(zip(cluster.steps, logs_after(cluster.steps), strict=True))
     states: dict[str, TraceState] = {}
     logs: dict[str, Log] = {}
@@ -86,7 +86,7 @@ def story_of(cluster: AdapterCluster, requests: int, stall: Stall | None = None)
         server = step.server if step else executed.event.server
         number = next(numbers) if server in states else 0
         before, ticks = states.get(server, NEW_SERVER), idle_ticks.pop(server, 0)
-        story.append(StoryStep(number, request, executed, step, before, logs.get(server, ()), log, guards, ticks))
+        steps.append(NumberedStep(number, request, executed, step, before, logs.get(server, ()), log, guards, ticks))
         states[server], logs[server] = step.state if step else before, log
 
     for request, executed in enumerate([cluster.start, *cluster.executed[:requests]]):
@@ -105,10 +105,10 @@ def story_of(cluster: AdapterCluster, requests: int, stall: Stall | None = None)
             if executed.event.do == "heartbeat" and is_in_recovery and not neglects:
                 continue
             add(request, executed, None, logs[server], ())
-        story[-1] = story[-1]._replace(deviations=[*story[-1].deviations, *neglects])
-    return sorted(story, key=lambda step: step.number)
+        steps[-1] = steps[-1]._replace(deviations=[*steps[-1].deviations, *neglects])
+    return sorted(steps, key=lambda step: step.number)
 
 
-def steps_until(story: Sequence[StoryStep], request: int) -> int:
+def steps_until(steps: Sequence[NumberedStep], request: int) -> int:
     """Return the number of steps up to the end of a request."""
-    return max(step.number for step in story if step.request <= request)
+    return max(step.number for step in steps if step.request <= request)

@@ -16,7 +16,7 @@ from raftproof.judging.adapter.protocol import Adapter, StackFrame
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, deviation_kind, pattern_of
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, without_ingredient
-from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep, story_of
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
 from raftproof.judging.adapter.shrinking import complexity, shrunk, without_clocks
@@ -135,15 +135,17 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     if violation is None:
         return None
     if run.stall is not None:
-        return Symptom("stall", violation.rule, run.stall.goal)
-    if violation.rule in (VALID_RESPONSES, TIMELY_RESPONSES):
-        return Symptom("adapter", violation.rule)
-    if violation.rule == properties.NO_PANIC.name:
+        return Symptom("stall", violation.requirement, run.stall.goal)
+    if violation.requirement in (VALID_RESPONSES, TIMELY_RESPONSES):
+        return Symptom("adapter", violation.requirement)
+    if violation.requirement == properties.NO_PANIC.name:
         places = [f"in {frame.function or PurePath(frame.file).name}" for frame in run.cluster.traceback[-1:]]
         return Symptom(
-            "panic", violation.rule, " ".join([without_values(run.cluster.failure)[:MAX_DETAIL_CHARACTERS], *places])
+            "panic",
+            violation.requirement,
+            " ".join([without_values(run.cluster.failure)[:MAX_DETAIL_CHARACTERS], *places]),
         )
-    return Symptom("safety", violation.rule)
+    return Symptom("safety", violation.requirement)
 
 
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
@@ -176,7 +178,7 @@ def shrunk_reproduction(
     `known` pattern, then neither does the result. With `keeps_pattern`, and for each stall, the original also matches
     the result: the cause is the same, and no ingredient is added.
     """
-    if found.symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
+    if found.symptom.requirement == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
     avoided = [
         other for other in known if other.symptom == found.pattern.symptom and not found.pattern.find_match([other])
@@ -216,7 +218,7 @@ class ShrinkAttempts:
         if self.is_spent():
             raise LimitReachedError
         symptom = self.found.symptom
-        has_guards = symptom.kind != "stall" and symptom.rule not in DUTIES
+        has_guards = symptom.kind != "stall" and symptom.requirement not in DUTIES
         needs_guards = has_guards and (symptom.deviation or self.avoided or self.keeps_pattern)
         checks: Checks = "specification" if needs_guards else "properties"
         try:
@@ -225,7 +227,7 @@ class ShrinkAttempts:
             self.requests += 1
             return None
         self.requests += len(run.cluster.requests)
-        if run.cluster.violation is not None and run.cluster.violation.rule == TIMELY_RESPONSES:
+        if run.cluster.violation is not None and run.cluster.violation.requirement == TIMELY_RESPONSES:
             raise LimitReachedError
         if showing := self.schedule_with_fault(run):
             self.successes.append(showing)
@@ -295,29 +297,29 @@ def reproduction_of(
         end = next(end for found, end in deviation_symptoms(cluster) if found == symptom)
     else:
         end = run.stall.loop.stop if run.stall else len(cluster.executed)
-    story = story_of(cluster, end, run.stall)
+    steps = number_steps(cluster, end, run.stall)
     if symptom.kind == "deviation":  # the request may have further steps
-        last = next(step for step in reversed(story) if symptom.rule in (each.guard for each in step.deviations))
-        story = story[: story.index(last) + 1]
-        violation = next(each.first for each in last.deviations if each.guard == symptom.rule)
+        last = next(step for step in reversed(steps) if symptom.requirement in (each.guard for each in step.deviations))
+        steps = steps[: steps.index(last) + 1]
+        violation = next(each.first for each in last.deviations if each.guard == symptom.requirement)
     else:
         assert cluster.violation is not None
         violation = cluster.violation
     stall = run.stall
     is_safety = symptom.kind == "safety"
-    causes = causes_of(symptom.rule, story, cluster.can) if is_safety else suspects_in(story, symptom, stall)
-    marks = marks_in(story, symptom, causes)
+    causes = causes_of(symptom.requirement, steps, cluster.can) if is_safety else suspects_in(steps, symptom, stall)
+    marks = marks_in(steps, symptom, causes)
     turning_point = None
     if turning_request:  # after idle ticks, the next step shows their effect
-        turning_point = next((step.number for step in story if step.request >= turning_request), None)
+        turning_point = next((step.number for step in steps if step.request >= turning_request), None)
         marks[turning_point or 0].append(TURNING_POINT)
     length = stall.start if stall else end
     return Reproduction(
         symptom,
-        violation if stall else replace(violation, where=f"step {story[-1].number:,}"),
+        violation if stall else replace(violation, where=f"step {steps[-1].number:,}"),
         causes,
         tuple(sorted(ingredients_of(cluster.setup, cluster.executed[:length], run.schedule.down))),
-        saved_schedule(run, end, violation, story, marks),
+        saved_schedule(run, end, violation, steps, marks),
         pattern_of(run, symptom, length),
         found_by,
         unmet_goal=stall.unmet_goal if stall else "",
@@ -329,15 +331,15 @@ def reproduction_of(
     )
 
 
-def suspects_in(story: Sequence[StoryStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
+def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
     """Return the first step with each deviation that may explain a fault other than a safety violation."""
     neglect = stall.cause if stall else None
 
-    def is_suspect(step: StoryStep, deviation: Deviation) -> bool:
-        if not may_affect(deviation, symptom.rule):
+    def is_suspect(step: NumberedStep, deviation: Deviation) -> bool:
+        if not may_affect(deviation, symptom.requirement):
             return False
         if symptom.kind == "deviation":
-            return step is story[-1] or (deviation.is_unsafe and step.server == story[-1].server)
+            return step is steps[-1] or (deviation.is_unsafe and step.server == steps[-1].server)
         if deviation.is_neglect:
             return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
         if stall:  # even a step that is harmless for safety can keep a cluster from recovering
@@ -345,9 +347,9 @@ def suspects_in(story: Sequence[StoryStep], symptom: Symptom, stall: Stall | Non
         return symptom.kind != "adapter" and deviation.is_unsafe
 
     first: dict[str, DeviatingStep] = {}
-    for step in story:
+    for step in steps:
         for deviation in step.deviations:
-            if is_suspect(step, deviation) and (deviation.guard not in first or deviation.guard == symptom.rule):
+            if is_suspect(step, deviation) and (deviation.guard not in first or deviation.guard == symptom.requirement):
                 first[deviation.guard] = DeviatingStep(step.number, deviation)
     if neglect and neglect.duty.name not in first:  # it fell due only after the steps that are shown
         reason = Violation("", "", neglect.duty.name, str(neglect))
@@ -355,13 +357,13 @@ def suspects_in(story: Sequence[StoryStep], symptom: Symptom, stall: Stall | Non
     return tuple(first.values())
 
 
-def marks_in(story: Sequence[StoryStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
+def marks_in(steps: Sequence[NumberedStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
     """Mark the causes, the false guards of a violating step, and the first step with each other unsafe deviation."""
     marks: dict[int, list[Mark]] = defaultdict(list)
     caused_by = {cause.deviation.guard for cause in causes}
     marked: set[str] = set()
-    for step in story:
-        is_last = step is story[-1] and symptom.kind == "safety"
+    for step in steps:
+        is_last = step is steps[-1] and symptom.kind == "safety"
         others = []
         for deviation in step.deviations:
             guard = deviation.guard

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.reproductions.apply_and_read_causes import (
     find_serving_step,
     find_stale_read,
 )
-from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.guards import PENDING_WRITES, UNCONFIRMED_READ
@@ -38,7 +38,7 @@ def is_about_votes(deviation: Deviation) -> bool:
 
 
 def is_about_logs(deviation: Deviation) -> bool:
-    return layer_of(deviation) is ProofLayer.LOGS or deviation.first.rule == PENDING_WRITES
+    return layer_of(deviation) is ProofLayer.LOGS or deviation.first.requirement == PENDING_WRITES
 
 
 def is_about_commits(deviation: Deviation) -> bool:
@@ -51,14 +51,17 @@ def is_about_entries(deviation: Deviation) -> bool:
 
 
 def is_about_members(deviation: Deviation) -> bool:
-    return deviation.first.rule in ("ChangeConfiguration", "Apply") or deviation.guard == "campaign-two-changes-behind"
+    return (
+        deviation.first.requirement in ("ChangeConfiguration", "Apply")
+        or deviation.guard == "campaign-two-changes-behind"
+    )
 
 
 def named(guards: Collection[str]) -> GuardFilter:
     return lambda deviation: deviation.guard in guards
 
 
-def unsafe_in(steps: Iterable[StoryStep | None], is_relevant: GuardFilter) -> Causes:
+def unsafe_in(steps: Iterable[NumberedStep | None], is_relevant: GuardFilter) -> Causes:
     return [
         DeviatingStep(step.number, deviation)
         for step in filter(None, steps)
@@ -67,13 +70,13 @@ def unsafe_in(steps: Iterable[StoryStep | None], is_relevant: GuardFilter) -> Ca
     ]
 
 
-def causes_of(rule: str, story: Sequence[StoryStep], can: Collection[str] = ()) -> tuple[DeviatingStep, ...]:
-    """Return the causes of the violation in the last step of a story, in the order of their steps.
+def causes_of(requirement: str, steps: Sequence[NumberedStep], can: Collection[str] = ()) -> tuple[DeviatingStep, ...]:
+    """Return the causes of the violation in the last step of a steps, in the order of their steps.
 
     `can` has the capabilities of the adapter.
     """
-    search = CauseSearch(story, "lease_free_reads" in can)
-    explain = EXPLANATIONS.get(rule, CauseSearch.of_one_step)
+    search = CauseSearch(steps, "lease_free_reads" in can)
+    explain = EXPLANATIONS.get(requirement, CauseSearch.of_one_step)
     causes: list[DeviatingStep] = []
     for cause in sorted(next(filter(None, explain(search)), []), key=lambda cause: cause.step):
         # One mistake may make several guards false in a step, and may be repeated in later steps.
@@ -82,7 +85,7 @@ def causes_of(rule: str, story: Sequence[StoryStep], can: Collection[str] = ()) 
     return tuple(causes)
 
 
-def led_term(step: StoryStep) -> int | None:
+def led_term(step: NumberedStep) -> int | None:
     """Return the term in which a server acts as a leader in a step."""
     if step.after.role == "leader":
         return step.after.term
@@ -90,15 +93,15 @@ def led_term(step: StoryStep) -> int | None:
 
 
 class CauseSearch:
-    """Searches a story. Each method whose name begins with `of_` yields possible causes, the most direct ones first."""
+    """Searches a steps. Each method whose name begins with `of_` yields possible causes, the most direct ones first."""
 
-    def __init__(self, story: Sequence[StoryStep], must_confirm_reads: bool) -> None:
+    def __init__(self, steps: Sequence[NumberedStep], must_confirm_reads: bool) -> None:
         self._must_confirm_reads = must_confirm_reads
-        self._steps = [step for step in story if step.reported]
+        self._steps = [step for step in steps if step.reported]
         self._last = self._steps[-1]
         self._sent_in = {message.id: step for step in self._steps for message in step.sends}
-        self._elections: dict[tuple[str, int], StoryStep] = {}
-        self._first_commits: dict[int, StoryStep] = {}
+        self._elections: dict[tuple[str, int], NumberedStep] = {}
+        self._first_commits: dict[int, NumberedStep] = {}
         for step in self._steps:
             if (term := led_term(step)) is not None:
                 self._elections.setdefault((step.server, term), step)
@@ -194,7 +197,7 @@ class CauseSearch:
     # The facts behind them
 
     def _of_lost_entries(
-        self, lost: Sequence[int], commits: Sequence[StoryStep], election: StoryStep | None
+        self, lost: Sequence[int], commits: Sequence[NumberedStep], election: NumberedStep | None
     ) -> Iterator[Causes]:
         """Either a commit was premature, or the leader that lacks the entries should not have been elected."""
         commits = [*commits, *(self._first_commits[index] for index in lost)]
@@ -210,7 +213,7 @@ class CauseSearch:
             yield self._of_members([*commits, *filter(None, [election])])
         yield from self._of_logs([*commits, *votes, *filter(None, [election])])
 
-    def _grounds_of(self, commit: StoryStep) -> Causes:
+    def _grounds_of(self, commit: NumberedStep) -> Causes:
         """Return the deviations in what a commit rests on: acknowledgements, or the word of a leader."""
         index = commit.before.commit + 1
         if commit.before.role != "leader" and commit.after.role != "leader":
@@ -223,7 +226,7 @@ class CauseSearch:
         counted = unsafe_in(term, named(["count-acknowledgements-nobody-sent"]))
         return counted + unsafe_in(acknowledgements, is_about_entries)
 
-    def _of_logs(self, ends: Sequence[StoryStep]) -> Iterator[Causes]:
+    def _of_logs(self, ends: Sequence[NumberedStep]) -> Iterator[Causes]:
         """Yield the deviations in the steps that have written the logs of some servers, and in the leaders' steps."""
         writes = [step for end in ends for step in self._history(end) if writes_log(step)]
         yield unsafe_in(writes, is_about_logs)
@@ -231,13 +234,13 @@ class CauseSearch:
         elections = {step.number: step for step in map(self._election_behind, writes) if step}
         yield [cause for election in elections.values() for cause in self._unelected(election)]
 
-    def _of_members(self, decisions: Sequence[StoryStep]) -> Causes:
+    def _of_members(self, decisions: Sequence[NumberedStep]) -> Causes:
         """Return the deviations by which elections or commits have used configurations with disjoint quorums."""
         used = [state.configuration for step in decisions for state in (step.before, step.after)]
         sources = (step for step in self._steps if step.after.configuration in used)
         return unsafe_in(sources, is_about_members) or unsafe_in(self._steps, is_about_members)
 
-    def _unelected(self, election: StoryStep) -> Causes:
+    def _unelected(self, election: NumberedStep) -> Causes:
         """Return the deviations by which a server leads without a right. One with a quorum of votes has the right."""
         own = [step for step in self._steps if (step.server, step.after.term) == (election.server, election.after.term)]
         if election.after.role != "leader":
@@ -256,31 +259,31 @@ class CauseSearch:
 
     # Links between steps
 
-    def _history(self, end: StoryStep) -> list[StoryStep]:
+    def _history(self, end: NumberedStep) -> list[NumberedStep]:
         return [step for step in self._steps if step.server == end.server and step.number <= end.number]
 
-    def _sender_of(self, step: StoryStep) -> StoryStep | None:
+    def _sender_of(self, step: NumberedStep) -> NumberedStep | None:
         """Return the step that has sent the message which a step receives."""
         return self._sent_in.get(step.executed.message.id) if step.received and step.executed.message else None
 
-    def _election_behind(self, step: StoryStep) -> StoryStep | None:
+    def _election_behind(self, step: NumberedStep) -> NumberedStep | None:
         """Return the election of the leader that acts in a step, or whose message the step handles."""
         message = step.received
         if message is not None and type(message) in FROM_LEADER:
             return self._elections.get((message.sender, message.term))
         return self._elections.get((step.server, step.after.term))
 
-    def _votes_for(self, election: StoryStep) -> list[StoryStep]:
+    def _votes_for(self, election: NumberedStep) -> list[NumberedStep]:
         """Return the steps in which other servers have granted the votes that a leader got before its election."""
         received = (step for step in self._history(election) if step.received and is_vote(step.received))
         votes = (step for step in received if step.received and step.received.term == election.after.term)
         return list(filter(None, map(self._sender_of, votes)))
 
-    def _commit_of(self, server: str, index: int, end: StoryStep) -> StoryStep | None:
+    def _commit_of(self, server: str, index: int, end: NumberedStep) -> NumberedStep | None:
         own = (step for step in reversed(self._history(end)) if step.server == server)
         return next((step for step in own if step.before.commit < index <= step.after.commit), None)
 
-    def _missing(self, step: StoryStep, indexes: Iterable[int]) -> list[int]:
+    def _missing(self, step: NumberedStep, indexes: Iterable[int]) -> list[int]:
         """Return those of some indexes at which a step's server lacks the entry that was committed first."""
         commits = self._first_commits
         return [at for at in indexes if at in commits and step.log[at - 1 : at] != commits[at].log[at - 1 : at]]
@@ -290,17 +293,17 @@ def is_vote(message: msg.Message) -> bool:
     return isinstance(message, msg.RequestVoteResponse) and message.granted
 
 
-def acknowledges(step: StoryStep, index: int) -> bool:
+def acknowledges(step: NumberedStep, index: int) -> bool:
     return any((msg.acknowledged_index(sent) or 0) >= index for sent in step.sends)
 
 
-def writes_log(step: StoryStep) -> bool:
+def writes_log(step: NumberedStep) -> bool:
     """Return whether a step changes its server's log, in memory or on disk."""
     disk = step.reported.disk if step.reported else None
     return step.log != step.old_log or (disk is not None and disk.log is not None)
 
 
-def contradicts(one: StoryStep, other: StoryStep) -> bool:
+def contradicts(one: NumberedStep, other: NumberedStep) -> bool:
     """Return whether two logs have an entry of the same term at some index, but differ up to there."""
     same = [at for at, (a, b) in enumerate(zip(one.log, other.log, strict=False), 1) if a.term == b.term]
     return bool(same) and one.log[: same[-1]] != other.log[: same[-1]]

@@ -8,7 +8,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.files import read_file
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, read_schedule
 
-SCHEDULE_NAME = re.compile(r"(?:finding-\d+[a-z]?|earlier-[0-9a-f]{8})-(?P<rule>[a-z0-9-]+)\.json")
+SCHEDULE_NAME = re.compile(r"(?:finding-\d+[a-z]?|earlier-[0-9a-f]{8})-(?P<requirement>[a-z0-9-]+)\.json")
 
 
 def saved_files(directory: Path) -> list[Path]:
@@ -25,6 +25,8 @@ def set_aside(path: Path) -> Path:
     name = SCHEDULE_NAME.fullmatch(path.name)
     assert name is not None
     try:
-        return path.replace(path.with_name(f"earlier-{sha256(read_file(path)).hexdigest()[:8]}-{name['rule']}.json"))
+        return path.replace(
+            path.with_name(f"earlier-{sha256(read_file(path)).hexdigest()[:8]}-{name['requirement']}.json")
+        )
     except OSError as error:
         raise UsageError(f"cannot rename {path}: {error.strerror}") from error

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.cluster import PAUSE_EVENTS, AdapterCluster
 from raftproof.judging.adapter.descriptions import describe_input, describe_result, describe_step
 from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
-from raftproof.judging.adapter.reproductions.numbered_steps import StoryStep, steps_until, story_of
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps, steps_until
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judging.judgement import Violation
 from raftproof.model import Network
@@ -27,7 +27,7 @@ FORMAT = FileKind.ADAPTER_SCHEDULE.format
 SILENT_EVENTS = ("crash", *PAUSE_EVENTS)
 """No adapter reports a step for these events."""
 
-FAILURE_RULES = (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
+FAILURE_REQUIREMENTS = (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
 
 STEPS_AT_EACH_END = 12
 
@@ -42,7 +42,7 @@ class Mark(NamedTuple):
 
 
 class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A step of the story of a schedule (see `raftproof.judging.adapter.reproductions.numbered_steps`).
+    """A step of the steps of a schedule (see `raftproof.judging.adapter.reproductions.numbered_steps`).
 
     Attributes:
         input: The server's input, in words.
@@ -80,10 +80,10 @@ class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
 
 
 class SavedSchedule(StoredSchedule, frozen=True):
-    """A schedule, the rule that an adapter broke in it, and the trace."""
+    """A schedule, the requirement that an adapter broke in it, and the trace."""
 
     format: str
-    rule: str
+    requirement: str = msgspec.field(name="rule")
     reason: str
     implementation: str = msgspec.field(name="peer")
     header: TraceHeader
@@ -92,19 +92,19 @@ class SavedSchedule(StoredSchedule, frozen=True):
     """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
     is_repeated: bool = True
     """False if the same requests did not show the fault again."""
-    story: tuple[SavedStep, ...] | None = None
+    numbered_steps: tuple[SavedStep, ...] | None = msgspec.field(default=None, name="story")
     failed: SavedStep | None = None
-    """In a file without a story: the last request, if no step was reported for it."""
+    """In a file without a steps: the last request, if no step was reported for it."""
 
     recovery_start: int | None = None
     loop_start: int | None = None
-    """The numbers of steps before the recovery, and before those that repeat: in the story, or else in the trace."""
+    """The numbers of steps before the recovery, and before those that repeat: in the steps, or else in the trace."""
 
     @property
     def steps(self) -> Sequence[SavedStep]:
-        """The story. Earlier versions did not save one, so their files are told from the trace."""
-        if self.story is not None:
-            return self.story
+        """The steps. Earlier versions did not save one, so their files are told from the trace."""
+        if self.numbered_steps is not None:
+            return self.numbered_steps
         steps = [SavedStep(step.server, describe_step(step), is_reported=True) for step in self.later_steps]
         return [*steps, *filter(None, [self.failed])]
 
@@ -117,21 +117,21 @@ class SavedSchedule(StoredSchedule, frozen=True):
     @property
     def recovery(self) -> tuple[int, int]:
         """The numbers of `steps` before the recovery, and before those that repeat."""
-        starts = 0 if self.story is not None else len(self.trace) - len(self.later_steps)
+        starts = 0 if self.numbered_steps is not None else len(self.trace) - len(self.later_steps)
         loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
         return (self.recovery_start or starts) - starts, loop_start
 
 
 def saved_schedule(
-    run: FinishedRun, end: int, violation: Violation, story: Sequence[StoryStep], marks: Mapping[int, Sequence[Mark]]
+    run: FinishedRun, end: int, violation: Violation, steps: Sequence[NumberedStep], marks: Mapping[int, Sequence[Mark]]
 ) -> SavedSchedule:
-    """Return the first `end` events of a run, with their story and the marks of its steps."""
+    """Return the first `end` events of a run, with their steps and the marks of its steps."""
     cluster, stall = run
     setup = cluster.setup
     requests = [*cluster.request_counts, len(cluster.requests)][end]
-    has_failed = violation.rule in FAILURE_RULES
-    steps = [
-        saved_step(step, marks.get(step.number, ()), has_failed and step is story[-1]) for step in story if step.number
+    has_failed = violation.requirement in FAILURE_REQUIREMENTS
+    saved_steps = [
+        saved_step(step, marks.get(step.number, ()), has_failed and step is steps[-1]) for step in steps if step.number
     ]
     return SavedSchedule(
         format=FORMAT,
@@ -139,23 +139,23 @@ def saved_schedule(
         network=cluster.network,
         seed=setup.seed,
         events=run.schedule.events[:end],
-        rule=violation.rule,
+        requirement=violation.requirement,
         reason=violation.reason,
         implementation=cluster.implementation,
         header=cluster.header,
-        trace=tuple(step.reported for step in story if step.reported),
+        trace=tuple(step.reported for step in steps if step.reported),
         spares=setup.spares,
         options=setup.options,
         promises=setup.promises,
         requests=tuple(cluster.requests[:requests]),
-        story=tuple(steps),
+        numbered_steps=tuple(saved_steps),
         down=stall.down if stall else None,
-        recovery_start=steps_until(story, stall.start) if stall else None,
-        loop_start=steps_until(story, stall.loop.start) if stall else None,
+        recovery_start=steps_until(steps, stall.start) if stall else None,
+        loop_start=steps_until(steps, stall.loop.start) if stall else None,
     )
 
 
-def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> SavedStep:
+def saved_step(step: NumberedStep, marks: Sequence[Mark], has_failed: bool) -> SavedStep:
     event, message = step.executed.event, step.executed.message
     reported: Sequence[TraceStep | None] = step.executed.steps or (None,)
     # A request's own step comes first. Its further steps, and those of a timer, have their own inputs.
@@ -186,13 +186,13 @@ def saved_step(step: StoryStep, marks: Sequence[Mark], has_failed: bool) -> Save
     )
 
 
-def story_in_words(cluster: AdapterCluster) -> tuple[str, ...]:
+def describe_run(cluster: AdapterCluster) -> tuple[str, ...]:
     """Return a numbered line for each step of a run that is no finding, or only for its first and last steps."""
-    has_failed = cluster.violation is not None and cluster.violation.rule in FAILURE_RULES
-    story = [step for step in story_of(cluster, len(cluster.executed)) if step.number]
+    has_failed = cluster.violation is not None and cluster.violation.requirement in FAILURE_REQUIREMENTS
+    steps = [step for step in number_steps(cluster, len(cluster.executed)) if step.number]
     lines = []
-    for step in story:
-        saved = saved_step(step, (), has_failed and step is story[-1])
+    for step in steps:
+        saved = saved_step(step, (), has_failed and step is steps[-1])
         result = describe_result(step.reported, step.before) if step.reported else ""
         lines.append(f"{step.number}. server {step.server} {saved.input}{saved.remark}{result and f': {result}'}")
     if (omitted := len(lines) - 2 * STEPS_AT_EACH_END) > 1:

@@ -106,9 +106,9 @@ class ScriptedCluster(AdapterCluster):
             raise InconclusiveError(f"{event.do} is not possible at server {event.server} now")
         return is_executed
 
-    def _fail(self, rule: str, reason: str) -> None:
-        super()._fail(rule, reason)
-        if rule == properties.NO_PANIC.name:
+    def _fail(self, requirement: str, reason: str) -> None:
+        super()._fail(requirement, reason)
+        if requirement == properties.NO_PANIC.name:
             raise StoppedError(reason)
 
     # Links. All other messages keep waiting.

@@ -29,7 +29,7 @@ class Script(NamedTuple):
     servers: int
     run: Callable[[ScriptedCluster], None]
     needs: tuple[str, ...] = ()
-    """The capabilities without which it is left out."""
+    """The capabilities without which it is skipped."""
     spares: int = 0
     repeats_messages: bool = False
 

@@ -64,7 +64,7 @@ class BatchRunner:
                 recover_after_deviations(self._runs)
                 search_after_unsafe_deviations(self._runs)
         except UnsupportedSetupError as error:
-            result.left_out = error.reason
+            result.skip_reason = error.reason
         except END_OF_RUN as error:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)
@@ -94,7 +94,7 @@ class BatchRunner:
         others = (*batch.knowledge.known, *batch.knowledge.shrunk)
         shrunk = shrunk_reproduction(self._adapter, part.found, batch.requests, self._runs.is_late, others)
         self.result.shrunk = part.found, shrunk
-        guard = shrunk.symptom.rule
+        guard = shrunk.symptom.requirement
         is_unsafe = any(cause.deviation.is_unsafe for cause in shrunk.causes if cause.deviation.guard == guard)
         if shrunk.symptom.kind == "deviation" and is_unsafe and shrunk.is_repeated:
             # This is the best start for a search: shrinking has removed the deliveries that made up for the deviation.
@@ -112,7 +112,7 @@ class BatchRunner:
         except NoResponseError:
             raise
         except InconclusiveError as error:
-            self.result.left_out = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
+            self.result.skip_reason = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
         except (StoppedError, AdapterError):
             self._runs.add(FinishedRun(cluster))  # the replay may not show it again
         self.result.cluster_sizes.add(len(setup.members))

@@ -102,7 +102,7 @@ FEATURES = (
 )
 
 
-def doubtful_features(can: Collection[str], counts: DutyCounts) -> tuple[DeclaredFeature, ...]:
+def suspect_features(can: Collection[str], counts: DutyCounts) -> tuple[DeclaredFeature, ...]:
     """Return the declared features with a duty that was neglected while it was not promised."""
     declared = (feature for feature in FEATURES if feature.capability in can)
     return tuple(feature for feature in declared if any(counts[duty.name, False, False] for duty in feature.duties))

@@ -61,7 +61,7 @@ class BatchResult:
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         played_steps: The steps that the adapter has played by itself, in `played_tapes` and to reduce suspicious ones.
         hangs: The number of played tapes to which the adapter has not responded.
-        doubts: For each suspicion that is no false alarm but could not be repeated, the words for the report.
+        open_conditions: For each suspicion that is no false alarm but could not be repeated, the words for the report.
         queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
         promises: The duties that the adapter has promised in any run.
@@ -72,7 +72,7 @@ class BatchResult:
         shrunk: The input and the result of a `ShrinkingPart`.
         corpus: What the batch has added to its corpus.
         refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
-        left_out: Why the adapter cannot follow the part.
+        skip_reason: Why the adapter cannot follow the part.
         error: How the adapter has broken the protocol outside a run, or has not responded.
     """
 
@@ -87,7 +87,7 @@ class BatchResult:
     hangs: int = 0
     suspicions: Counter[SuspicionStage] = field(default_factory=Counter)
     suspects: set[Suspect] = field(default_factory=set)
-    doubts: dict[str, str] = field(default_factory=dict)
+    open_conditions: dict[str, str] = field(default_factory=dict)
     cluster_sizes: set[int] = field(default_factory=set)
     statistics: Counter[str] = field(default_factory=Counter)
     inputs: InputCounts = field(default_factory=Counter)
@@ -105,7 +105,7 @@ class BatchResult:
     corpus: Corpus | None = None
     unsupported: dict[str, str] = field(default_factory=dict)
     refused_sizes: dict[tuple[int, int], str] = field(default_factory=dict)
-    left_out: str = ""
+    skip_reason: str = ""
     error: str = ""
     is_silent: bool = False
 

@@ -138,8 +138,10 @@ class RunCollector:
             self.add(run)
             # A library that is only slow misses the short limit again.
             if not (run.cluster.violation or replay(self.adapter, stall.schedule, "properties", patience=1).stall):
-                doubt = f"a cluster stalled in {stall.found_by}, but not in a replay; is the adapter deterministic?"
-                self.result.doubts.setdefault("stall", doubt)
+                open_condition = (
+                    f"a cluster stalled in {stall.found_by}, but not in a replay; is the adapter deterministic?"
+                )
+                self.result.open_conditions.setdefault("stall", open_condition)
 
     def add(self, run: FinishedRun, is_confirmed: bool = True) -> None:
         """Count the steps of a run, and keep its new faults. A stall `is_confirmed` if it had the full patience."""
@@ -167,9 +169,9 @@ class RunCollector:
     def _add_new(self, fault: ObservedFault, is_confirmed: bool) -> None:
         symptom, pattern = fault.symptom, fault.pattern
         self.has_violation |= is_confirmed and symptom.kind in VIOLATIONS
-        self.result.is_silent |= symptom.rule == TIMELY_RESPONSES
+        self.result.is_silent |= symptom.requirement == TIMELY_RESPONSES
         if symptom.deviation:
-            self.result.new_deviations.add(symptom.rule)
+            self.result.new_deviations.add(symptom.requirement)
         if symptom.kind == "safety":
             self.harmful_guards |= pattern.cause
         if shrunk := pattern.find_match(self.batch.knowledge.shrunk):
@@ -189,15 +191,15 @@ class RunCollector:
 
     def _prepare_escalation(self, fault: ObservedFault, unsafe: set[str]) -> None:
         """Keep the schedules that may turn a deviation into a violation. `unsafe` gathers the run's unsafe guards."""
-        cluster, rule = fault.run.cluster, fault.symptom.rule
+        cluster, requirement = fault.run.cluster, fault.symptom.requirement
         self._escalated[fault.symptom] += 1
         if self._escalated[fault.symptom] <= MAX_RECOVERIES_AFTER_DEVIATION:
-            self.after_deviations += recoveries_after(cluster, fault.length, rule)
-        if self.result.examples[rule].is_unsafe:
-            unsafe.add(rule)
+            self.after_deviations += recoveries_after(cluster, fault.length, requirement)
+        if self.result.examples[requirement].is_unsafe:
+            unsafe.add(requirement)
             for symptom, length in deviation_symptoms(cluster):
                 if symptom == fault.symptom:
-                    self.add_unsafe_start(rule, unsafe, cluster, length)
+                    self.add_unsafe_start(requirement, unsafe, cluster, length)
 
     def _add_steps(self, run: FinishedRun) -> None:
         cluster = run.cluster
@@ -235,7 +237,7 @@ class RunCollector:
             self.unsafe_starts[key] = rank, Schedule(cluster.setup, tuple(cluster.events[:length]))
 
 
-def recoveries_after(cluster: AdapterCluster, length: int, rule: str) -> list[Schedule]:
+def recoveries_after(cluster: AdapterCluster, length: int, requirement: str) -> list[Schedule]:
     """Return the recoveries that test whether a deviation in the first `length` events can stop the cluster.
 
     Other servers make up for a neglected duty. So its recovery has only a quorum that needs the negligent server, and
@@ -244,7 +246,7 @@ def recoveries_after(cluster: AdapterCluster, length: int, rule: str) -> list[Sc
     events = tuple(cluster.events[:length])
     schedules = [Schedule(cluster.setup, events, ())]
     for neglect in cluster.duties.neglects:
-        if (neglect.position + 1, neglect.duty.name) == (length, rule):
+        if (neglect.position + 1, neglect.duty.name) == (length, requirement):
             needed = {neglect.event.server, neglect.peer or neglect.event.server}
             quorum = next(live_sets(cluster, needed.issubset), frozenset(cluster.servers))
             down = tuple(server for server in cluster.servers if server not in quorum)

@@ -16,7 +16,7 @@ class EarlierFinding(NamedTuple):
     """The result of replaying a saved finding.
 
     Attributes:
-        fails: Whether the schedule still breaks its rule, or violates a property.
+        fails: Whether the schedule still breaks its requirement, or violates a property.
         is_complete: Whether all its events were possible. After a change, the library may send other messages.
         problem: Why the replay can neither confirm the finding nor show that it is fixed, or "".
         reproduction: The finding, unless it is gone or the baseline accepts it.
@@ -43,9 +43,14 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
     runs.add_with_second_looks(run)
     # The file of a deviation names the action of its guard.
     deviations = (deviation for of_step in run.cluster.step_deviations.values() for deviation in of_step)
-    rules = {saved.rule, *(deviation.guard for deviation in deviations if deviation.first.rule == saved.rule)}
-    same = [fault for fault in faults_in(run) if fault.symptom.rule in rules]
-    is_neglected = any(neglect.duty.name == saved.rule for neglect in run.cluster.duties.neglects)  # even unpromised
+    rules = {
+        saved.requirement,
+        *(deviation.guard for deviation in deviations if deviation.first.requirement == saved.requirement),
+    }
+    same = [fault for fault in faults_in(run) if fault.symptom.requirement in rules]
+    is_neglected = any(
+        neglect.duty.name == saved.requirement for neglect in run.cluster.duties.neglects
+    )  # even unpromised
     if is_cut_short(runs, schedule, run):
         return EarlierFinding(path, saved, problem="a known finding ends its schedule early")
     if same or is_neglected or run.cluster.violation:

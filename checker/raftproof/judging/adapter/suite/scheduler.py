@@ -45,7 +45,7 @@ from raftproof.judging.adapter.suite.batch_kinds import (
     tape_parts,
 )
 from raftproof.judging.adapter.suite.batches import BatchRunner
-from raftproof.judging.adapter.suite.capability_checks import doubtful_features
+from raftproof.judging.adapter.suite.capability_checks import suspect_features
 from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.saved_findings import EarlierFinding, replay_earlier_finding
@@ -296,7 +296,7 @@ class AdapterSuite:
             yield parts
             parts = []
         duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
-        if features := doubtful_features(self.capabilities.can, duty_counts):
+        if features := suspect_features(self.capabilities.can, duty_counts):
             yield [(FeaturePart(features, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
 
     def _sampling(self, round_number: int) -> Iterator[tuple[SuitePart, int]]:

@@ -207,7 +207,9 @@ class TapeSearch:
         """Have the oracle judge a suspicious tape as it is, because reducing it might lead to another bug."""
         [repeated] = kit.play([tape], FULL_PATIENCE, with_events=True)
         if played.down is None and repeated.suspicion != played.suspicion:
-            self._doubt(played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}')
+            self._add_open_condition(
+                played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}'
+            )
         elif not repeated.suspicion:
             self._result.suspicions["only slow"] += 1
             self._slow_tape = self._slow_tape or tape
@@ -250,7 +252,9 @@ class TapeSearch:
         else:
             is_explained = fault is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
         if not is_explained:
-            self._doubt(played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests')
+            self._add_open_condition(
+                played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests'
+            )
         return fault
 
     def _explains_failure(self, fault: ObservedFault | None, is_hang: bool = False) -> bool:
@@ -263,7 +267,9 @@ class TapeSearch:
         """Judge a tape that has ended or blocked the adapter. The kit cannot report its events, so Python plays it."""
         suspicion, error, tape = failure
         if tape is None:
-            self._doubt(suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}")
+            self._add_open_condition(
+                suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}"
+            )
         elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
             run, _ = self._judge(tape)
             fault = next(faults_in(run)) if run else None
@@ -273,7 +279,7 @@ class TapeSearch:
                 self._note_suspect(suspect_of(tape, suspicion))
             else:
                 text = f"{suspicion} when it plays {described(tape)}, but not with single requests: {error}"
-                self._doubt(suspicion, text)
+                self._add_open_condition(suspicion, text)
         if suspicion == HANG:
             self._result.hangs += 1
             self._result.is_silent = True
@@ -282,9 +288,9 @@ class TapeSearch:
         self._result.suspects.add(suspect)
         self._suspects.add(suspect)
 
-    def _doubt(self, suspicion: str, text: str) -> None:
+    def _add_open_condition(self, suspicion: str, text: str) -> None:
         """Keep the run from being accepted, because something went wrong that no schedule shows."""
-        self._result.doubts.setdefault(suspicion, text)
+        self._result.open_conditions.setdefault(suspicion, text)
 
 
 def described(tape: Tape) -> str:

@@ -33,7 +33,7 @@ class FaultTriage:
         self.waiting: list[Reproduction] = []
         self.suspected_stalls: list[SuspectedStall] = []
         self._chosen: Counter[Hashable] = Counter()
-        """The number of runs that were chosen for shrinking, for each group and for each rule."""
+        """The number of runs that were chosen for shrinking, for each group and for each requirement."""
 
     @property
     def reproductions(self) -> list[Reproduction]:
@@ -85,7 +85,7 @@ class FaultTriage:
 
         def rank(found: Reproduction) -> tuple[int, int, bool, int]:
             severity = get_args(FaultClass).index(found.symptom.kind)
-            is_seen = self._chosen[found.symptom.rule, found.symptom.detail] > 0
+            is_seen = self._chosen[found.symptom.requirement, found.symptom.detail] > 0
             return self._chosen[group_of(found)], severity, is_seen, found.length
 
         candidates = [found for found in self.waiting if found.symptom.kind in VIOLATIONS or not only_violations]
@@ -94,7 +94,7 @@ class FaultTriage:
         while candidates and len(chosen) < most:
             best = min(candidates, key=rank)
             chosen.append(best)
-            self._chosen.update([group_of(best), (best.symptom.rule, best.symptom.detail)])
+            self._chosen.update([group_of(best), (best.symptom.requirement, best.symptom.detail)])
             candidates = [found for found in candidates if group_of(found) != group_of(best)]
         return chosen
 

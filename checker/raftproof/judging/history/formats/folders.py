@@ -7,7 +7,7 @@ from pathlib import Path
 from raftproof.common.errors import FormatError
 from raftproof.common.wording import listed
 from raftproof.judging.history.formats import robustness
-from raftproof.judging.judgement import Doubt
+from raftproof.judging.judgement import OpenCondition
 
 HISTORY_FILES = {
     "history.edn": "edn",
@@ -40,8 +40,8 @@ def history_file(run: Path, format: str | None) -> Path:
     return next((file for file in files if HISTORY_FILES[file.name.removesuffix(".gz")] == format), files[0])
 
 
-def unread_files(run: Path) -> list[Doubt]:
-    """Return a doubt if a run's folder contains further histories, which the check of the run's own does not cover."""
+def unread_files(run: Path) -> list[OpenCondition]:
+    """Return an open condition if a run's folder contains further histories that were not checked."""
     own_files = [*history_files(run), *run.glob("results.*"), *run.glob("test.*")]
     unread = []
     for folder, subfolders, names in os.walk(run):
@@ -54,7 +54,7 @@ def unread_files(run: Path) -> list[Doubt]:
         return []
     files = listed(sorted(str(path.relative_to(run)) for path in unread))
     text = f"{files} in the run's folder {'was' if len(unread) == 1 else 'were'} not read"
-    return [Doubt("unread-files", text, "if no operation of this history is recorded there")]
+    return [OpenCondition("unread-files", text, "if no operation of this history is recorded there")]
 
 
 def is_run(folder: Path) -> bool:

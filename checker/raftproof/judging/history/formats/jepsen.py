@@ -42,7 +42,7 @@ from raftproof.judging.history.values import (
     text_of,
     to_hashable,
 )
-from raftproof.judging.judgement import Doubt
+from raftproof.judging.judgement import OpenCondition
 
 REGISTER_LINE = re.compile(
     r"INFO\s+jepsen\.util\s+-\s+(\d{1,18})\s+:(invoke|ok|fail|info)\s+:(read|write|cas)\s+(.*\S)\s*"
@@ -224,7 +224,7 @@ def may_be_event(line: str) -> bool:
 
 
 def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_event_line: int) -> None:
-    """Record the skipped lines, which are given by their numbers. Only a line that may be an event is a doubt."""
+    """Record the numbers of the skipped lines. Only a line that may be an event is an open condition."""
     # Before the last event, an indented line cannot belong to Jepsen's analysis.
     suspects = [
         number for number, line in skipped.items() if may_be_event(line.lstrip() if number < last_event_line else line)
@@ -232,7 +232,7 @@ def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_
     if suspects:
         subject = counted(len(suspects), "line that looks like an event", "lines that look like events")
         text = f"{subject} could not be read, starting at line {suspects[0]}"
-        history.doubts.append(Doubt("skipped-lines", text, "if no client's event is among them"))
+        history.allowable_conditions.append(OpenCondition("skipped-lines", text, "if no client's event is among them"))
     if messages := len(skipped) - len(suspects):
         history.gaps.append(f"{counted(messages, 'line without an event was', 'lines without events were')} skipped")
 
@@ -285,13 +285,15 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
 def client_events(
     lines: Lines, history: ClientHistory, items: Iterable[Located]
 ) -> Iterator[tuple[ClientEvent, Fields]]:
-    """Yield the events of clients with their fields, and record the ignored processes as a doubt."""
+    """Yield the events of clients with their fields, and record the ignored processes as an open condition."""
     for line, fields in indexed(lines, items):
         if event := edn_event(lines, history, line, fields):
             yield event, fields
     if others := sorted(name for name in history.other_processes if name.strip(':"') != "nemesis"):
         text = f"the events of process {listed(others)} were ignored"
-        history.doubts.append(Doubt("unknown-processes", text, "if they are not the operations of a client"))
+        history.allowable_conditions.append(
+            OpenCondition("unknown-processes", text, "if they are not the operations of a client")
+        )
 
 
 def rename_transactions(events: Sequence[ClientEvent]) -> None:

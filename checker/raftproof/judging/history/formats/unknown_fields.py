@@ -1,7 +1,7 @@
 """Decide whether the unknown fields of responses are only annotations, or may contain a result.
 
-An annotation, such as a retry count, is a gap. A field that may contain the result is a doubt, because the verdict
-would rest on a response that the store never gave.
+An annotation, such as a retry count, is a gap. A field that may contain the result is an open condition, because the
+verdict would rest on a response that the store never gave.
 """
 
 from collections.abc import Collection, Mapping
@@ -10,7 +10,7 @@ from typing import Any
 from raftproof.common.wording import listed
 from raftproof.judging.history.events import SILENT, ClientHistory
 from raftproof.judging.history.values import name_of
-from raftproof.judging.judgement import Doubt
+from raftproof.judging.judgement import OpenCondition
 
 WITHOUT_RESULT = SILENT | {"grant", "revoke"}
 
@@ -42,7 +42,7 @@ class UnknownFields:
                 self._without_result.update(unknown)
 
     def report_to(self, history: ClientHistory) -> None:
-        """Add each field to the gaps or to the doubts of the history."""
+        """Add each field to the gaps or to the open conditions of the history."""
         # Jepsen's clients build a response from its request, so nil may be a result or just the request's placeholder.
         # It is a result if the function returns other values in that place.
         suspects = {name for function, name in self._beside_nil if function not in self._functions_with_values}
@@ -52,7 +52,7 @@ class UnknownFields:
         suspects |= {name for _, name in self._false} - flags
         if suspects:
             text = f"{describe_ignored(suspects)}, and may contain the result of an operation"
-            history.doubts.append(Doubt("unknown-fields", text, "if no result is recorded there"))
+            history.allowable_conditions.append(OpenCondition("unknown-fields", text, "if no result is recorded there"))
         if annotations := self._names - suspects:
             history.gaps.append(describe_ignored(annotations))
 

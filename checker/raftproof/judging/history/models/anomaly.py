@@ -41,9 +41,9 @@ class Anomaly(NamedTuple):
     """Operations that contradict each other, with Jepsen's name for that.
 
     Only transactions have `cycles`. Several are alternatives: each possible order of the writes leads to one of them,
-    or, with `has_more_cycles`, to one that is left out.
+    or, with `has_more_cycles`, to one that is omitted.
 
-    Only anomalies of watches name their `culprit` (the wrong response), and a `rule` other than the consistency.
+    Only anomalies of watches name their `culprit` (the wrong response), and a `requirement` other than the consistency.
     """
 
     name: str
@@ -52,7 +52,7 @@ class Anomaly(NamedTuple):
     cycles: tuple[DependencyCycle, ...] = ()
     has_more_cycles: bool = False
     culprit: ClientCall | None = None
-    rule: str = ""
+    requirement: str = ""
 
     @property
     def last_call(self) -> ClientCall:

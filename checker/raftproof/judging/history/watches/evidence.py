@@ -20,7 +20,7 @@ from raftproof.judging.history.models.etcd.store import EtcdExecution
 from raftproof.judging.history.values import ResultAtRevision, to_hashable
 from raftproof.judging.history.watch_streams import PreviousValue, RecordedWatch, WatchDelivery, WatchEvent
 from raftproof.judging.history.watches.guarantees import ChangeLog, StoreChange, WatchViolation, last_delivery
-from raftproof.judging.judgement import Doubt
+from raftproof.judging.judgement import OpenCondition
 
 EXPIRY = "lease expiry"
 """The process of a revocation that no client requested."""
@@ -187,18 +187,18 @@ class WatchEvidence:
         if expired := sum(call.process == EXPIRY for call in order):
             yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
 
-    def doubts(self) -> Iterator[Doubt]:
+    def allowable_conditions(self) -> Iterator[OpenCondition]:
         """Yield the responses that are correct only if the store did something that the report does not record."""
         watches = self._history.watches
         lacks_writes = "if the test ended without recording its last writes"
         if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
             subject = counted(unrecorded, "watch event")
             text = f"{subject} beyond the recorded revisions could not be matched with writes"
-            yield Doubt("unchecked-watches", text, lacks_writes)
+            yield OpenCondition("unchecked-watches", text, lacks_writes)
         bookmarks = (batch.revision for watch in watches for batch in watch.batches if not batch.events)
         if ahead := sum(revision >= self.recorded.stop for revision in bookmarks):
             text = f"{counted(ahead, 'progress notification')} beyond the recorded revisions could not be checked"
-            yield Doubt("unchecked-watches", text, lacks_writes)
+            yield OpenCondition("unchecked-watches", text, lacks_writes)
         # etcd omits a previous value that is compacted, and it may compact without the request of a recorded client.
         compactions = (call for call in self._history.calls if call.operation.function == "compact")
         requested: Any = (call.operation.value for call in compactions if call.result != "future")
@@ -206,7 +206,7 @@ class WatchEvidence:
         events = (event for watch in watches if watch.wants_previous for event in watch.events if not event.previous)
         if lacking := sum(event.revision > compacted for event in events if event.existed):
             text = f"no recorded compaction explains {counted(lacking, 'missing previous value')}"
-            yield Doubt("unchecked-watches", text, "if the test compacts in other ways")
+            yield OpenCondition("unchecked-watches", text, "if the test compacts in other ways")
 
 
 def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[StoreChange]:

@@ -81,8 +81,8 @@ class WatchSearch:
             return replace(self._blank, parts=parts, checked=0, open_conditions=reached_limits(parts, self._model))
         against = f"{self._blank.against}, and etcd's guarantees for {counted(len(self._watches), 'watch', 'watches')}"
         gaps = tuple(self._evidence.gaps(found.order))
-        doubts = (*self._blank.doubts, *self._evidence.doubts())
-        return replace(self._blank, parts=parts, against=against, gaps=gaps, doubts=doubts)
+        allowable = (*self._blank.allowable_conditions, *self._evidence.allowable_conditions())
+        return replace(self._blank, parts=parts, against=against, gaps=gaps, allowable_conditions=allowable)
 
     def _certain_violation(self) -> WatchViolation | None:
         return check_watches(self._watches, self._evidence.certain_changes())
@@ -148,9 +148,11 @@ class WatchSearch:
         reason = violation.reason
         if any(call.completed is None for call in calls):
             reason += "; reordering the writes with unknown outcomes does not help"
-        rule = f'the watch guarantee "{violation.guarantee}"'
-        anomaly = Anomaly(f"watch-{violation.guarantee}", reason, tuple(calls), culprit=calls[-1], rule=rule)
-        where = f"{delivery.watch.client}, line {delivery.watch.line}: the {delivery.watch} violates {rule}"
+        requirement = f'the watch guarantee "{violation.guarantee}"'
+        anomaly = Anomaly(
+            f"watch-{violation.guarantee}", reason, tuple(calls), culprit=calls[-1], requirement=requirement
+        )
+        where = f"{delivery.watch.client}, line {delivery.watch.line}: the {delivery.watch} violates {requirement}"
         return self._with_anomaly(anomaly, where=where)
 
     def _with_anomaly(self, anomaly: Anomaly, **texts: Any) -> HistoryJudgement:

@@ -52,7 +52,7 @@ class PictureContent:
 
 
 def headline(judgement: HistoryJudgement) -> str:
-    level = (judgement.anomaly and judgement.anomaly.rule) or judgement.consistency
+    level = (judgement.anomaly and judgement.anomaly.requirement) or judgement.consistency
     is_adjective = level.endswith("able")
     match judgement.verdict:
         case "accept":

@@ -116,7 +116,7 @@ def draw_gaps(root: Element, layout: Layout) -> None:
         up = [Point(gap.right - depth + x, y) for x, y in reversed(edge)]
         is_wide = gap.right - gap.left >= MIN_LABELLED_GAP_WIDTH
         band = add(root, "polygon", css="gap" if is_wide else "gap narrow", points=" ".join(map(str, down + up)))
-        add(band, "title", f"{gap.events:,} events are left out")
+        add(band, "title", f"{gap.events:,} events are omitted")
         if is_wide:
             middle = (gap.left + gap.right) / 2
             add(root, "text", f"{gap.events:,}", css="small", x=middle, y=LANES_TOP - 16)
@@ -290,9 +290,9 @@ def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
     remarks = ["Time is not to scale; a torn band marks omitted events." if layout.gaps else "Time is not to scale."]
     if content.order and layout.has_room_between_lanes:
         remarks.append("Dots show one possible order in which operations took effect.")
-    left_out = len(content.recorded.difference(call.number for call in layout.bars))
-    if left_out:
-        remarks.append(f"{left_out:,} of {len(content.recorded):,} operations are not drawn.")
+    omitted = len(content.recorded.difference(call.number for call in layout.bars))
+    if omitted:
+        remarks.append(f"{omitted:,} of {len(content.recorded):,} operations are not drawn.")
     yield " ".join(remarks)
 
 

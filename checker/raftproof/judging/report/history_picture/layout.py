@@ -1,7 +1,7 @@
 """Compute the layout of a history's picture, in pixels.
 
 Only the order of the events matters for a verdict, so the time axis keeps their order, not their distances. Each bar
-gets the width of its label. Where many events are left out, the axis has a visible *gap* of a fixed width. So a
+gets the width of its label. Where many events are omitted, the axis has a visible *gap* of a fixed width. So a
 contradiction takes the same room whether its operations are ten events apart or a million.
 
 If space is tight, the labels shrink. The list below the bars shows the longer texts.
@@ -43,7 +43,7 @@ ARROW_LANE_HEIGHT = 76
 EVENT_DISTANCE = 10
 GAP_WIDTH = 56
 MIN_GAP_EVENTS = 10
-"""Fewer events than this are left out without a gap."""
+"""Fewer events than this are omitted without a gap."""
 
 MAX_LABEL_COLUMNS = 48
 MAX_CONTEXT_LABEL_COLUMNS = 26
@@ -93,7 +93,7 @@ class Layout:
         bar_height: The height of a bar.
         bars: The operations that are drawn.
         places: The x of each of their events, by its position in the history.
-        gaps: Where events are left out.
+        gaps: Where events are omitted.
     """
 
     width: float

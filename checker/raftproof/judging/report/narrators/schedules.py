@@ -21,10 +21,10 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
     narration = ScheduleNarrator(saved).narrate(footer)
     if saved.down is not None:
         add_stall(narration, saved)
-    elif saved.rule == NO_PANIC.name:
+    elif saved.requirement == NO_PANIC.name:
         add_failure(narration, saved.reason)
     else:
-        add_violation(narration, saved.rule, saved.reason)
+        add_violation(narration, saved.requirement, saved.reason)
     return narration
 
 
@@ -37,7 +37,7 @@ def shown_state(state: TraceState, log: Log, is_complete: bool = False) -> Shown
 
 
 class ScheduleNarrator:
-    """Goes through the story of a saved schedule, and keeps the latest state of each server."""
+    """Goes through the narration of a saved schedule, and keeps the latest state of each server."""
 
     def __init__(self, saved: SavedSchedule) -> None:
         self._saved = saved
@@ -50,7 +50,7 @@ class ScheduleNarrator:
         skipped = max(0, len(saved.steps) - MAX_STEPS)
         narration = Narration("", list(saved.servers), [], footer=footer, skipped=skipped)
         matcher = MessageMatcher(narration, has_ids=True)
-        for number, (step, reported, log) in enumerate(self._story(matcher), 1):
+        for number, (step, reported, log) in enumerate(self._steps_with_logs(matcher), 1):
             if number == skipped + 1:
                 narration.start = list(map(self._state_of, saved.servers))
             told = self._tell(step, reported, log)
@@ -64,7 +64,7 @@ class ScheduleNarrator:
         narration.start = narration.start or list(map(self._state_of, saved.servers))
         return narration
 
-    def _story(self, matcher: MessageMatcher) -> Iterator[tuple[SavedStep, TraceStep | None, Log]]:
+    def _steps_with_logs(self, matcher: MessageMatcher) -> Iterator[tuple[SavedStep, TraceStep | None, Log]]:
         later = []
         for step, log in zip(self._saved.trace, logs_after(self._saved.trace), strict=True):
             self._sent |= {message.id: message for message in step.sends if message.id is not None}
@@ -136,8 +136,8 @@ def add_stall(narration: Narration, saved: SavedSchedule) -> None:
         headings = [recovery] * (number == recovery_start) + ["These steps repeat"] * (number == loop_start)
         step.heading = ". ".join(headings)
         step.repeats = number >= loop_start
-    narration.title = f"The cluster stalls: {saved.rule} is violated"
-    narration.violated = saved.rule
+    narration.title = f"The cluster stalls: {saved.requirement} is violated"
+    narration.violated = saved.requirement
     narration.stay_down = list(saved.down or ())
     narration.recovery_start = recovery_start - narration.skipped
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"

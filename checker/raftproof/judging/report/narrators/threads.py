@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted, listed
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, add_violation
-from raftproof.judging.threads.diagnosis.causes import STATE_MACHINE_RULES
+from raftproof.judging.threads.diagnosis.causes import STATE_MACHINE_DIAGNOSES
 from raftproof.judging.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
 from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import MILLISECOND, SECOND
@@ -77,7 +77,7 @@ class ThreadsNarrator:
         self._calls = {event.call: event for event in found.events if event.kind == "call"}
         self._replies = {event.call: event for event in found.events if event.kind == "reply"}
         self._told: list[ServerStep] = []
-        self._is_about_sends = found.symptom.rule in STATE_MACHINE_RULES
+        self._is_about_sends = found.symptom.requirement in STATE_MACHINE_DIAGNOSES
         self.numbers: dict[int, int] = {}
         """The number of each step in the narration, by its number in `shown_steps`."""
         servers = found.schedule.servers
@@ -195,11 +195,11 @@ class ThreadsNarrator:
             step = narration.steps[self.numbers[number] - 1]
             step.notes.append(Note("", f"Raft forbids this ({deviation.guard})", deviation.first.reason))
         if found.symptom.kind == "stall":
-            narration.title = f"The cluster stalls: {found.symptom.rule} is violated"
+            narration.title = f"The cluster stalls: {found.symptom.requirement} is violated"
             narration.explanation = f"{found.found.reason}."
-            narration.violated = found.symptom.rule
+            narration.violated = found.symptom.requirement
         else:
-            add_violation(narration, found.symptom.rule, found.found.reason)
+            add_violation(narration, found.symptom.requirement, found.found.reason)
 
 
 def input_text(step: ServerStep, is_readable: bool) -> str:

@@ -160,7 +160,9 @@ class TraceWindow:
         step = judged.step
         text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
         told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
-        told.notes = [Note("", f"This step deviates from {each.rule}", each.reason) for each in judged.deviations]
+        told.notes = [
+            Note("", f"This step deviates from {each.requirement}", each.reason) for each in judged.deviations
+        ]
         if isinstance(step, EtcdEvent):  # etcd records parts of steps, so its own names say more than a sentence
             told.is_key = step.name in ("BecomeLeader", "Commit")
             told.badge = step.state.term if step.name == "BecomeLeader" else None
@@ -216,17 +218,17 @@ def sent_in(step: RecordedStep) -> Sequence[RecordedMessage]:
     return step.sends
 
 
-def add_violation(narration: Narration, rule: str, reason: str) -> None:
-    """Mark the last step as the one that breaks a rule."""
-    breaks = f"neglects the duty {rule}" if rule in DUTIES else f"breaks {rule}"
+def add_violation(narration: Narration, requirement: str, reason: str) -> None:
+    """Mark the last step as the one that breaks a requirement."""
+    breaks = f"neglects the duty {requirement}" if requirement in DUTIES else f"breaks {requirement}"
     narration.title = f"Step {narration.skipped + len(narration.steps)} {breaks}"
     if narration.steps:
         step = narration.steps[-1]
-        subject = f"server {narration.lanes[step.lane]}" if rule in DUTIES else "it"
+        subject = f"server {narration.lanes[step.lane]}" if requirement in DUTIES else "it"
         predicate = reason.removeprefix(subject) if reason.startswith(f"{subject} ") else f": {reason}"
         narration.explanation = f"Server {narration.lanes[step.lane]}{predicate}."
         others = [note for note in step.notes if note.text != reason]
-        step.notes = [Note(rule, f"This step {breaks}", reason, [Place(step.lane)]), *others]
+        step.notes = [Note(requirement, f"This step {breaks}", reason, [Place(step.lane)]), *others]
 
 
 def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Narration:
@@ -244,5 +246,5 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
             f"Not shown: the steps before step {skipped + 1:,}. To see them, pass an earlier step number to --at."
         )
     if judgement.violation and skipped + len(narration.steps) > judgement.checked:
-        add_violation(narration, judgement.violation.rule, judgement.violation.reason)
+        add_violation(narration, judgement.violation.requirement, judgement.violation.reason)
     return narration

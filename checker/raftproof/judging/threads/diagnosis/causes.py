@@ -35,5 +35,5 @@ DIAGNOSES: dict[str, list[Diagnosis]] = {
 
 def find_cause(run: RunEvidence) -> RunCause | None:
     """Return the cause of a safety violation, or the first unsafe deviation before a panic or a stall."""
-    diagnoses = DIAGNOSES.get(run.violation.symptom.rule, [relevant_deviations])
+    diagnoses = DIAGNOSES.get(run.violation.symptom.requirement, [relevant_deviations])
     return next((cause for diagnose in diagnoses for cause in diagnose(run)), None)

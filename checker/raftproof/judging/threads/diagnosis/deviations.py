@@ -40,7 +40,7 @@ ABOUT_REQUESTS = ("append-entries-from-anyone", "send-other-entries", "send-anot
 
 def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
     """Yield the unsafe deviations on which the violation can depend, the earliest first."""
-    layer = LAYER_OF_PROPERTY.get(run.violation.symptom.rule, ProofLayer.COMMITS)
+    layer = LAYER_OF_PROPERTY.get(run.violation.symptom.requirement, ProofLayer.COMMITS)
     event = run.events[run.violation.position]
     won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
     for step, deviation in unsafe_deviations(run) if run.is_readable else ():
@@ -96,8 +96,8 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
                 return  # from here on, this library is not understood
             violation = validator.step(without_other_messages(step))
             unsafe = [deviation for deviation in validator.step_deviations if deviation.is_unsafe]
-            if violation and not unsafe and violation.rule != run.violation.symptom.rule:
-                unsafe = [Deviation(violation, violation.rule, is_unsafe=True)]
+            if violation and not unsafe and violation.requirement != run.violation.symptom.requirement:
+                unsafe = [Deviation(violation, violation.requirement, is_unsafe=True)]
             if not step.is_guessed and step.event.time > 0:  # a new server may start in any term
                 yield from ((step, deviation) for deviation in unsafe)
             if violation:

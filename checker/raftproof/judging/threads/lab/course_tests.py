@@ -73,12 +73,12 @@ class LastLine(msgspec.Struct):
 
 
 class CourseRun(NamedTuple):
-    """A test with a seed. `message` is why it has failed, and `doubt` why it decides nothing; both may be ""."""
+    """A test with a seed. `message` is why it has failed, and `open_condition` why it decides nothing, or ""."""
 
     test: str
     seed: int
     message: str = ""
-    doubt: str = ""
+    open_condition: str = ""
     microseconds: int = 0
     work: int = 0
     output: bytes = b""
@@ -225,7 +225,7 @@ def run_once(program: Program, test: str, seed: int) -> CourseRun:
     run = CourseRun(test, seed, output=LAST_LINE.sub(b"", result.output[-MAX_OUTPUT_BYTES:]))
     line = LAST_LINE.search(result.output[-1_000:])
     if result.limit:
-        return run._replace(doubt=result.limit + busy_place(result.output), work=WORK_AT_A_LIMIT)
+        return run._replace(open_condition=result.limit + busy_place(result.output), work=WORK_AT_A_LIMIT)
     if line is None:
         return run._replace(message=failure_in(result), work=BUDGET // 1_000)
     last = msgspec.json.decode(line[1], type=LastLine)
@@ -236,7 +236,7 @@ def run_once(program: Program, test: str, seed: int) -> CourseRun:
         return run._replace(message=messages[0][:200] if messages else "the test fails")
     if last.outcome == "hangs":
         return run._replace(message=f"the test has not ended after {last.time // SECOND} s")
-    return run._replace(doubt="the run exceeds its work limit") if last.outcome == "limit" else run
+    return run._replace(open_condition="the run exceeds its work limit") if last.outcome == "limit" else run
 
 
 def repeated_run(program: Program, case: tuple[str, int], keeps_output: bool = False) -> CourseRun:
@@ -245,7 +245,7 @@ def repeated_run(program: Program, case: tuple[str, int], keeps_output: bool = F
     if run.message:
         again = run_once(program, *case)
         if (without_values(again.message), again.microseconds) != (without_values(run.message), run.microseconds):
-            run = run._replace(message="", doubt=NOT_REPEATED)
+            run = run._replace(message="", open_condition=NOT_REPEATED)
     return run if keeps_output else run._replace(output=b"")
 
 
@@ -270,7 +270,7 @@ class CourseSuite:
                 seed = seeds.stop
                 cases = [(name, next_seed) for next_seed in seeds for name in self.names]
                 for case, run in tasks.completed(partial(repeated_run, self.program), cases, tasks.width, False):
-                    self._add(run or CourseRun(*case, doubt="its worker was lost"), progress)
+                    self._add(run or CourseRun(*case, open_condition="its worker was lost"), progress)
                     if self.deadline is not None and time.monotonic() > self.deadline:
                         return "--max-seconds was reached"
                     if self.fail_fast and self.results[-1].message:
@@ -299,14 +299,14 @@ def judgement_of(subject: str, results: Sequence[CourseRun], early_end: str, sec
         runs[run.test].append(run._replace(output=b""))
         if run.message:
             failures[run.test, without_values(run.message)].append(run)
-        elif run.doubt:
-            undecided[run.test, run.doubt].append(run.seed)
+        elif run.open_condition:
+            undecided[run.test, run.open_condition].append(run.seed)
     findings = tuple(
         Finding(CourseFailure(own[0].test, own[0].message, tuple(run.seed for run in own))) for own in failures.values()
     )
-    doubts = [SkippedPart("the rest of the runs", early_end)] if early_end else []
-    for (test, doubt), seeds in undecided.items():
-        doubts.append(SkippedPart(f"{test} with {counted(len(seeds), 'seed')}, first {seeds[0]}", doubt))
+    skipped = [SkippedPart("the rest of the runs", early_end)] if early_end else []
+    for (test, open_condition), seeds in undecided.items():
+        skipped.append(SkippedPart(f"{test} with {counted(len(seeds), 'seed')}, first {seeds[0]}", open_condition))
     return CourseJudgement(
         subject=subject,
         checked=len(results),
@@ -314,11 +314,11 @@ def judgement_of(subject: str, results: Sequence[CourseRun], early_end: str, sec
         against="the course's own tests",
         assumptions=("computation takes almost no time",),
         violation=findings[0].main.violation if findings else None,
-        open_conditions=tuple(map(str, doubts)),
-        has_unconfirmed_violation=any(run.doubt == NOT_REPEATED for run in results),
+        open_conditions=tuple(map(str, skipped)),
+        has_unconfirmed_violation=any(run.open_condition == NOT_REPEATED for run in results),
         seconds=seconds,
         findings=findings,
-        skipped=tuple(doubts),
+        skipped=tuple(skipped),
         runs=dict(runs),
         log=results[0].output if len(results) == 1 else b"",
     )

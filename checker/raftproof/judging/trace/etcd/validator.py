@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from raftproof.common.lines import Lines
 from raftproof.common.wording import counted
-from raftproof.judging.judgement import Deviation, Doubt, Violation
+from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.etcd.events import (
     APPLY_CHANGE,
     BECOME_FOLLOWER,
@@ -150,17 +150,17 @@ class EtcdTraceValidator:
         return tuple(gaps)
 
     @property
-    def doubts(self) -> tuple[Doubt, ...]:
+    def allowable_conditions(self) -> tuple[OpenCondition, ...]:
         """The guesses without which this trace would be rejected."""
-        doubts = []
+        allowable = []
         if self._unrecorded_proposals:
             entries = counted(self._unrecorded_proposals, "entry", "entries")
             text = f"ConfChangeUpdateNode is assumed for {entries} without a recorded proposal"
-            doubts.append(Doubt(UNRECORDED_UPDATES, text, "if your application proposes such updates"))
+            allowable.append(OpenCondition(UNRECORDED_UPDATES, text, "if your application proposes such updates"))
         if rejected := len(self._configurations.rejected):
             text = f"the application is assumed to have rejected {counted(rejected, 'unapplied change')}"
-            doubts.append(Doubt(REJECTED_CHANGES, text, "if it rejects changes by skipping ApplyConfChange"))
-        return tuple(doubts)
+            allowable.append(OpenCondition(REJECTED_CHANGES, text, "if it rejects changes by skipping ApplyConfChange"))
+        return tuple(allowable)
 
     def _judge(self, event: EtcdEvent, node: EtcdServer | None) -> None:
         if event.name == INIT_STATE:

@@ -7,7 +7,7 @@ from raftproof import judge_adapter, scripted
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.judging.adapter import check_adapter
 from raftproof.judging.adapter.descriptions import describe_difference
-from raftproof.judging.adapter.reproductions.numbered_steps import story_of
+from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.kit import ObservedVote
 from raftproof.oracle.steps import Other
@@ -90,7 +90,7 @@ def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
         cluster.execute_at("complete", "2")
         cluster.execute_at("complete", "2")
         cluster.reboot("2")
-        causes = causes_of(cluster.violation.rule, story_of(cluster, len(cluster.executed)))
+        causes = causes_of(cluster.violation.requirement, number_steps(cluster, len(cluster.executed)))
     assert [cause.deviation.guard for cause in causes] == ["overwrite-a-promise"]
 
 

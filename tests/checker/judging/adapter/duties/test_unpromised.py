@@ -48,7 +48,7 @@ def test_only_a_dead_feature_fails_its_trial(duty: str | None) -> None:
     adapter = WithoutPromises(VARIANTS[duty] if duty else ReferenceAdapter())
     trials = list(failed_trials(adapter, ClusterSetup(), capabilities_of(adapter).can, FEATURES))
     findings = [finding for trial in trials for finding in replayed(adapter, trial).findings]
-    assert {finding.rule for finding in findings} == {duty} - {None}
+    assert {finding.requirement for finding in findings} == {duty} - {None}
     assert all(replay_schedule(adapter, finding.main.saved).verdict == "deviates" for finding in findings)
 
 
@@ -58,7 +58,7 @@ def test_the_suite_reports_a_dead_feature() -> None:
         lambda seed: judge_adapter(adapter, only=["random"], effort=0.001, seed=seed),
         lambda judgement: judgement.findings,
     )
-    assert (judgement.verdict, judgement.findings[0].rule) == ("deviates", "ask-before-a-new-term")
+    assert (judgement.verdict, judgement.findings[0].requirement) == ("deviates", "ask-before-a-new-term")
 
 
 class PromisesNothing(ReferenceServer):

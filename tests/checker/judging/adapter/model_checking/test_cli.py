@@ -24,7 +24,7 @@ def check(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -
     """Return a function that runs the command on an adapter in this process, and returns its exit code and output."""
 
     def run(options: str, adapter: Adapter | None = None) -> tuple[int, str]:
-        for module in ("judging.adapter.explore.api", "cli.check.adapter"):
+        for module in ("judging.adapter.model_checking.api", "cli.check.adapter"):
             monkeypatch.setattr(f"raftproof.{module}.running", lambda *_: nullcontext(adapter or ReferenceAdapter()))
         with without_self_check():
             code = main(["check", "--adapter", "./adapter", *shlex.split(options)])

@@ -14,7 +14,7 @@ from tests.checker.judging.adapter.model_checking.support import adapter_of, che
 NONCES = count()
 
 
-def doubt_about(server: type[ReferenceServer], bounds: Bounds) -> tuple[str, str]:
+def open_condition_of(server: type[ReferenceServer], bounds: Bounds) -> tuple[str, str]:
     result = checked(adapter_of(server), bounds)
     (summary,) = result.explorations
     assert (result.verdict, summary.ending) == ("inconclusive", "unsound hash")
@@ -26,7 +26,7 @@ class WithoutCommitIndex(ReferenceServer):
 
 
 def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
-    limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
+    limit, text = open_condition_of(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
     assert limit == "states with equal hashes behave differently"
     assert "end with different terms, votes, roles, logs or commit indexes" in text
 
@@ -51,7 +51,7 @@ class HidesABug(ReferenceServer):
 
 
 def test_the_audit_shows_two_histories_with_different_futures() -> None:
-    limit, text = doubt_about(HidesABug, Bounds(servers=2, terms=1, writes=0))
+    limit, text = open_condition_of(HidesABug, Bounds(servers=2, terms=1, writes=0))
     assert limit == "states with equal hashes behave differently"
     assert all(part in text for part in ("First history:", "Second history:", "second: it fails: AssertionError"))
 
@@ -78,7 +78,7 @@ class Draws(ReferenceServer):
 
 
 def test_a_random_field_is_named() -> None:
-    limit, text = doubt_about(Draws, Bounds(servers=2, terms=1, writes=0))
+    limit, text = open_condition_of(Draws, Bounds(servers=2, terms=1, writes=0))
     assert limit == "the state of a server differs between replays"
     assert "The field Draws.deadline differs" in text
 

@@ -61,7 +61,7 @@ def test_figure_8_accepts_the_reference() -> None:
 
 def test_figure_8_shows_the_harm_of_committing_old_terms() -> None:
     cluster = after_figure_8(mutant("commit-old-terms"))
-    assert cluster.violation.rule == "Leader Completeness"
+    assert cluster.violation.requirement == "Leader Completeness"
     assert list(cluster.validator.deviations) == ["commit-of-old-terms"]
 
 
@@ -69,7 +69,7 @@ def test_figure_8_shows_the_harm_of_committing_old_terms() -> None:
 @pytest.mark.parametrize("allow", [(), ("commit-of-old-terms",)])
 def test_the_suite_runs_figure_8(allow: tuple[str, ...]) -> None:
     judgement = by_scripts(mutant("commit-old-terms"), 5, allow=allow)
-    assert [(each.rule, *each.main.guards) for each in judgement.findings] == [
+    assert [(each.requirement, *each.main.guards) for each in judgement.findings] == [
         ("Leader Completeness", "commit-of-old-terms")
     ]
 
@@ -115,7 +115,7 @@ def test_figure_8_is_inconclusive_if_nothing_is_overwritten() -> None:
 
 def test_a_failure_of_the_library_is_rejected() -> None:
     rejection = by_scripts(responding("heartbeat", {"error": "boom"}), 5, fail_fast=True).violation
-    assert (rejection.rule, rejection.reason) == ("No Panic", "boom")
+    assert (rejection.requirement, rejection.reason) == ("No Panic", "boom")
 
 
 def test_a_step_of_an_unknown_server_is_an_error_of_the_adapter() -> None:

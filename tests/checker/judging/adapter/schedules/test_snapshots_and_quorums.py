@@ -55,4 +55,4 @@ def test_a_refused_cluster_size_skips_only_its_scenarios() -> None:
 
     judgement = by_scenarios(Changed(refuse_some_sizes))
     assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3})
-    assert not any("probes" in part for part in judgement.left_out)
+    assert not any("probes" in part for part in map(str, judgement.skipped))

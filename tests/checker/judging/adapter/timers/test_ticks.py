@@ -116,7 +116,7 @@ class ResetByRefusedVotes(ReferenceTimers):
 )
 def test_a_timer_must_not_disturb_a_working_leader(adapter: Adapter, reason: str) -> None:
     violation = replay(adapter, IDLE).cluster.violation
-    assert violation.rule == "Leader Stability"
+    assert violation.requirement == "Leader Stability"
     assert reason in violation.reason
 
 
@@ -169,7 +169,7 @@ class ReadsByLease(ReferenceServer):
 def test_the_documented_lease_is_accepted() -> None:
     judgement = with_ticks(adapter_of(ReadsByLease), 30_000)
     # Without quorum checks, only the lease keeps a deposed leader from answering.
-    assert {finding.rule for finding in judgement.findings} <= {"step-down-without-a-quorum"}, str(judgement)
+    assert {finding.requirement for finding in judgement.findings} <= {"step-down-without-a-quorum"}, str(judgement)
 
 
 @pytest.mark.thorough
@@ -182,7 +182,7 @@ def test_a_lease_that_ignores_the_drift_gives_a_stale_read() -> None:
 # Reports
 
 
-def test_a_story_folds_idle_ticks() -> None:
+def test_a_narration_folds_idle_ticks() -> None:
     text = report_text(adapter_report(replayed(adapter_of(NotResetByHeartbeats), IDLE)))
     assert re.search(r"  1\. server \d starts an election for term 1, after \d+ ticks", text)
 

@@ -18,7 +18,7 @@ class PlantedBug(NamedTuple):
     """Replacements in raft.go; a property that they violate; and the name of the cause, if it is always the same."""
 
     changes: dict[str, str]
-    rule: str
+    requirement: str
     cause: str | None = None
 
 

@@ -67,7 +67,7 @@ def discover_bug(folder: Path, bug: PlantedBug, **options: Any) -> RunReproducti
     def shows_bug(found: RunReproduction) -> bool:
         length = sum(entry.event.kind not in ("partition", "elect", "recover") for entry in found.shown_steps)
         has_cause = bug.cause is None or found.guards == {bug.cause}
-        return found.symptom.rule == bug.rule and has_cause and length < SHORT_NARRATION
+        return found.symptom.requirement == bug.requirement and has_cause and length < SHORT_NARRATION
 
     def search(seed: int) -> list[RunReproduction]:
         findings = judge_lab(folder, seed=first_run_seed(seed), **options).findings
@@ -88,7 +88,9 @@ def test_a_saved_schedule_shows_its_bug(name: str, tmp_path: Path, request: pyte
     if request.config.getoption("--rewrite"):
         write_schedule(discover_bug(folder, BUGS[name], fail_fast=True).saved, saved_schedule(name))
     findings = replay_lab(folder, saved_schedule(name)).findings
-    assert BUGS[name].rule in [found.symptom.rule for finding in findings for found in finding.reproductions]
+    assert BUGS[name].requirement in [
+        found.symptom.requirement for finding in findings for found in finding.reproductions
+    ]
 
 
 def test_the_result_does_not_depend_on_the_workers(tmp_path: Path) -> None:
@@ -114,7 +116,7 @@ def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capt
     assert "inject the same kinds of faults" in words
     assert "Raft forbids this (commit-of-old-terms)" in (found / "report.html").read_text()
     reproduction = json.loads(document.read_text())["details"]["findings"][0]["reproductions"][0]
-    assert (reproduction["rule"], reproduction["course_faults_suffice"]) == ("State Machine Safety", True)
+    assert (reproduction["requirement"], reproduction["course_faults_suffice"]) == ("State Machine Safety", True)
     assert files_in(folder.parent) == before
 
     replay = shlex.split(text.partition("To repeat finding 1: ")[2].partition("\n")[0])[1:]
@@ -234,7 +236,7 @@ def test_only_the_method_requestvote_counts_as_a_vote(tmp_path: Path) -> None:
     for file in (source, source.with_name("config.go")):
         file.write_text(re.sub(r"RequestVote\b", "ProbeVote", file.read_text()))
     judgement = judge_lab(source.parent, runs=5)
-    assert "One Vote per Term: no reply was recognized as a vote" in judgement.left_out
+    assert "One Vote per Term: no reply was recognized as a vote" in map(str, judgement.skipped)
     assert "but these runs do not cover One Vote per Term" in judgement.headline
 
 
@@ -254,7 +256,7 @@ def test_wrong_results_of_start_are_not_accepted(tmp_path: Path, result: str, ve
 def test_a_leader_without_heartbeats_fails_part_a(tmp_path: Path) -> None:
     folder = lab_with(tmp_path, {"Add(heartbeatInterval)": "Add(time.Hour)"})
     judgement = judge_lab(folder, runs=100, without=["writes", "crashes", "snapshots"])
-    assert [each.rule for each in judgement.findings] == ["No Disruptive Election"]
+    assert [each.requirement for each in judgement.findings] == ["No Disruptive Election"]
 
 
 def test_a_solution_that_does_nothing_is_rejected(tmp_path: Path) -> None:
@@ -266,7 +268,7 @@ def test_unknown_names_of_fields_lose_only_the_cause(tmp_path: Path) -> None:
     source = lab_with(tmp_path, BUGS["figure-8"].changes) / "raft.go"
     source.write_text(re.sub(r"Term\b|Success|VoteGranted", lambda name: f"X{len(name[0])}", source.read_text()))
     found = replay_lab(source.parent, saved_schedule("figure-8")).findings[0].main
-    assert (found.symptom.rule, found.is_readable, found.causes) == ("State Machine Safety", False, ())
+    assert (found.symptom.requirement, found.is_readable, found.causes) == ("State Machine Safety", False, ())
 
 
 @pytest.mark.parametrize("labrpc", ["labrpc", "../labrpc", "6.824/src/labrpc"], ids=["2018", "2020", "no go.mod"])

@@ -2,7 +2,8 @@
 
 Servers hear of finished writes late, twice or in any order; an overwritten entry may return at a restart; a leader may
 commit without itself. Term and vote are still written at once. The judge's guards for pending writes are those of this
-model (`raftproof.judging.trace.pending_writes`). It is derived from the specification, so it follows every change of that.
+model (`raftproof.judging.trace.pending_writes`). It is derived from the specification, so it follows every change of
+that.
 """
 
 from collections.abc import Mapping, Sequence
