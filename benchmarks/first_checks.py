@@ -44,7 +44,7 @@ def measure_bounds(unit_s: float) -> None:
     for options in SHORT_COMMANDS:
         seconds, report = measure_check(ROOT, options)
         bounds = Bounds.from_dict(report["bounds"])
-        sizes = f"{bounds.terms}, {bounds.writes}, {'any' if report['by_rounds'] else bounds.crashes}"
+        sizes = f"{bounds.terms}, {bounds.writes}, {'any' if report['by_epochs'] else bounds.crashes}"
         times = f"{estimate_seconds(new_check(bounds)):.0f} | {seconds:.0f} | {seconds / unit_s:.2f}"
         print(f"| `{options}` | {sizes} | {times} |", flush=True)
 

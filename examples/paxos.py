@@ -18,7 +18,7 @@ QUORUM = 2
 
 class State(NamedTuple):
     pid: int
-    ballot: tuple = (0, 0)  # round, proposer
+    ballot: tuple = (0, 0)  # number, proposer
     accepted: tuple = ()  # ballot, request
     is_decided: bool = False
     proposal: Request | None = None

@@ -106,7 +106,7 @@ def paxos(servers=5, ballots=2, wrong=False):
         [Server(servers, ballots, wrong)] * servers,
         permute=permute,
         abstraction_key=lambda _, state: (state.accepted, state.decided),
-        clock=Clock(round_of=lambda state: state.ballot, voting=voting),
+        clock=Clock(epoch_of=lambda state: state.ballot, voting=voting),
     )
 
 

@@ -1,4 +1,4 @@
-"""The logical clock of a protocol with terms, ballots, views or rounds."""
+"""The logical clock of a protocol with *epochs*, which the protocol may call terms, ballots or views."""
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
@@ -20,9 +20,9 @@ def _nothing(state: Any) -> None:
 @checks_arguments
 @dataclass(frozen=True)
 class Voting:
-    """Describes how a protocol votes: in each round (term or ballot), a process wins by collecting `quorum` votes.
+    """Describes how a protocol votes: in each epoch (term or ballot), a process wins by collecting `quorum` votes.
 
-    Pass a `Voting` as the `voting` argument of `Clock`, the class that describes a protocol's rounds. The checker then
+    Pass a `Voting` as the `voting` argument of `Clock`, the class that describes a protocol's epochs. The checker then
     keeps track of the votes for you.
 
     Raises:
@@ -30,16 +30,16 @@ class Voting:
     """
 
     vote_of: Callable[[Any], int | None]
-    """A function that takes a process's state and returns its vote in the current round (term or ballot).
+    """A function that takes a process's state and returns its vote in the current epoch (term or ballot).
 
-    The vote is the id of the chosen process, or None before voting. Once cast, it must not change within the round.
+    The vote is the id of the chosen process, or None before voting. Once cast, it must not change within the epoch.
     """
 
     leads: Callable[[Any], bool]
-    """Returns whether a process in the given state has won the vote in its current round (term or ballot)."""
+    """Returns whether a process in the given state has won the vote in its current epoch (term or ballot)."""
 
     quorum: int | None = None
-    """The number of votes that a process needs to win a round, including its own vote, or None if the number varies.
+    """The number of votes that a process needs to win an epoch, including its own vote, or None if the number varies.
 
     This number only helps the checker divide up its search. A wrong number does not cause any behaviour to be missed.
     """
@@ -62,26 +62,26 @@ class Voting:
 @checks_arguments
 @dataclass(frozen=True)
 class Clock:
-    """Tells the checker which round (term, ballot or view) a process is in.
+    """Tells the checker which epoch (term, ballot or view) a process is in.
 
-    With this information, the "abstraction" search mode can save time by exploring one round after another. That works
+    With this information, the "abstraction" search mode can save time by exploring one epoch after another. That works
     if the model is communication-closed (Elrad and Francez, 1982), which means:
 
-    - No process returns to an earlier round.
-    - A message has no effect on its receiver until the receiver has reached the sender's round.
-    - History variables, such as a count of crashes, do not depend on how steps from different rounds are interleaved.
+    - No process returns to an earlier epoch.
+    - A message has no effect on its receiver until the receiver has reached the sender's epoch.
+    - History variables, such as a count of crashes, do not depend on how steps from different epochs are interleaved.
 
-    The checker verifies these conditions, and falls back to a search without rounds if any of them fails. A mistake in
+    The checker verifies these conditions, and falls back to a search without epochs if any of them fails. A mistake in
     your `Clock` therefore costs time, but cannot cause a wrong verdict.
 
     Raises:
         ModelError: An argument has the wrong type.
     """
 
-    round_of: Callable[[Any], int]
-    """A function that takes a process's state and returns the round (term, ballot or view) that the process is in.
+    epoch_of: Callable[[Any], int]
+    """A function that takes a process's state and returns the epoch (term, ballot or view) that the process is in.
 
-    All processes must start in the same round.
+    All processes must start in the same epoch.
     """
 
     voting: Voting | None = None
@@ -89,8 +89,8 @@ class Clock:
     remembered: Callable[[Any], Hashable] = _nothing
     """A function that extracts the important facts from a process's state, as a hint for the checker.
 
-    To save time, the checker merges similar states of a process at the end of each round (term or ballot). It keeps two
-    states apart if this function returns different results for them. So return whatever affects later rounds, such as
+    To save time, the checker merges similar states of a process at the end of each epoch (term or ballot). It keeps two
+    states apart if this function returns different results for them. So return whatever affects later epochs, such as
     the values that the process has decided.
 
     Leaving out an important fact cannot cause a wrong verdict. It can slow the check down, because the checker has to

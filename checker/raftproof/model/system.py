@@ -276,12 +276,12 @@ class System:
     """
 
     clock: Clock | None = None
-    """A logical clock, which tells the checker which round (term, ballot or view) a process is in.
+    """A logical clock, which tells the checker which epoch (term, ballot or view) a process is in.
 
-    With a clock, the "abstraction" search mode can explore one round at a time. The system must also have:
+    With a clock, the "abstraction" search mode can explore one epoch at a time. The system must also have:
 
     - `network=Network.DUPLICATING`, which is the default.
-    - An `abstraction_key` function. Make it return the part of a process's state that matters in later rounds, such as
+    - An `abstraction_key` function. Make it return the part of a process's state that matters in later epochs, such as
       a server's log.
     """
 
@@ -316,7 +316,7 @@ def require_usable_clock(system: System) -> None:
     if system.clock and system.network is not Network.DUPLICATING:
         raise ModelError("a system with a clock needs Network.DUPLICATING: remove the clock for other networks")
     if system.clock and system.abstraction_key is None:
-        raise ModelError("a system with a clock needs an abstraction_key: return the facts that later rounds rely on")
+        raise ModelError("a system with a clock needs an abstraction_key: return the facts that later epochs rely on")
 
 
 def require_method(owner: str, value: object, name: str, parameters: Sequence[str]) -> None:

@@ -109,7 +109,7 @@ def test_parameters_change_the_verdict(name: str, settings: list[str], verdict: 
 @pytest.mark.thorough
 def test_paxos_holds_for_five_servers_ballot_by_ballot() -> None:
     result = raftproof.check(paxos_ballots.SYSTEM, paxos_ballots.PROPERTIES)
-    assert (result.verdict, result.by_rounds, result.states) == ("holds", True, ABSTRACT_STATES["paxos_ballots"])
+    assert (result.verdict, result.by_epochs, result.states) == ("holds", True, ABSTRACT_STATES["paxos_ballots"])
 
 
 @pytest.mark.thorough

@@ -18,7 +18,7 @@ DEPLOYMENT = Deployment({"east": ["a"]})
 
 VALID = {
     **dict.fromkeys(("name", "text", "source", "file", "folder", "schedule", "command"), "missing"),
-    **dict.fromkeys(("predicate", "goal", "trigger", "round_of", "vote_of", "leads"), lambda *_: True),
+    **dict.fromkeys(("predicate", "goal", "trigger", "epoch_of", "vote_of", "leads"), lambda *_: True),
     **dict.fromkeys(("deployment", "start", "end"), DEPLOYMENT),
     "actions": {},
     "bounds": SMALL,

@@ -340,7 +340,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         warning=warning,
         is_vacuous=is_vacuous,
         cases=len(cases),
-        by_rounds=all(result.by_rounds for result in results),
+        by_epochs=all(result.by_epochs for result in results),
         clock_failure=next((result.clock_failure for result in results if result.clock_failure), None),
         sampled_runs=sum(result.sampled_runs for result in results),
         narrowings=tuple(narrowing for result in results for narrowing in result.narrowings),

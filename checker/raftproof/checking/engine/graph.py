@@ -135,7 +135,7 @@ class GraphSearch:
     def _verify_symmetry(self, state: GlobalState) -> None:
         """Raise AsymmetryError unless permuting a state permutes its successors. A wrong `permute` hides states."""
         successors = self._successors(state)
-        for number in self.symmetry.step_probes:
+        for number in self.symmetry.tested_permutations:
             names = self.symmetry.permutations[number]
             expected = Counter(after and self.symmetry.state(after, names) for after in successors)
             if Counter(self._successors(self.symmetry.state(state, names))) != expected:

@@ -77,7 +77,7 @@ class SearchAttempt(NamedTuple):
             return f"in {self.mode} mode"
         if self.options.merges_only_networks:
             return "without merging process states"
-        return "without sorting steps by round"
+        return "without sorting steps by epoch"
 
 
 def attempts_for(

@@ -311,7 +311,7 @@ class Result(BaseResult):
     away from it.
     """
 
-    by_rounds: bool = False
+    by_epochs: bool = False
     """Whether the search explored one term or ballot at a time. See `Clock` for this optimization."""
 
     clock_failure: str | None = None

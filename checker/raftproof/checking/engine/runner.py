@@ -197,7 +197,7 @@ def _decide(
         engine.budget.continue_from(spent)
         _run(engine, first_variables)
     result = _result(engine, attempt.mode, bounds)
-    return engine, replace(result, by_rounds=attempt.uses_clock or has_proved_invariants, clock_failure=clock_failure)
+    return engine, replace(result, by_epochs=attempt.uses_clock or has_proved_invariants, clock_failure=clock_failure)
 
 
 def _lacks_only_witness(engine: Engine) -> bool:

@@ -5,7 +5,7 @@ object, and the model's `permute` applies it to values. The *orbit* of a state i
 keeps one of them.
 
 A wrong `permute` would hide states, and so give a wrong "holds". Therefore the engines do not trust it: they execute
-steps again under other names (*probes*), and raise AsymmetryError if the result is not the permuted one.
+steps again under other names, and raise AsymmetryError if the result is not the permuted one.
 """
 
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ REMEDY = (
 MAX_PERMUTATIONS = 1 << 16
 """The tables store the number of a permutation in 16 bits."""
 
-MAX_PROBES = 23
+MAX_TESTED_PERMUTATIONS = 23
 """Steps are repeated under all permutations if there are at most this many besides the identity (four processes)."""
 
 
@@ -92,11 +92,11 @@ class Symmetry:
     """The permutations of a system's processes, or only the identity if symmetry is not used.
 
     The identity is number 0 in `permutations`. To verify the symmetry, the engines execute each step again under the
-    permutations whose numbers are in `step_probes`. In a small system, these are all permutations except the identity.
-    In a larger system, they are only the swaps of two processes; with `System.audit`, the engines verify the remaining
-    permutations after the search.
+    permutations whose numbers are in `tested_permutations`. In a small system, these are all permutations except the
+    identity. In a larger system, they are only the swaps of two processes; with `System.audit`, the engines verify the
+    remaining permutations after the search.
 
-    Pass `tells_steps_apart=True` if a step property may depend on process names. `step_probes` then lists all
+    Pass `tells_steps_apart=True` if a step property may depend on process names. `tested_permutations` then lists all
     permutations except the identity, whatever the size of the system.
     """
 
@@ -110,8 +110,10 @@ class Symmetry:
         self._products: dict[int, list[int]] = {}
         everything = list(range(1, len(self.permutations)))
         exchanges = [number for number in everything if _is_exchange(self.permutations[number])]
-        self.step_probes = everything if tells_steps_apart or len(everything) <= MAX_PROBES else exchanges
-        self.probes_all = self.step_probes == everything
+        self.tested_permutations = (
+            everything if tells_steps_apart or len(everything) <= MAX_TESTED_PERMUTATIONS else exchanges
+        )
+        self.tests_all_permutations = self.tested_permutations == everything
         self.generators = list(generators(system)) if self.is_used else []
 
     def products(self, first: int) -> list[int]:
@@ -156,12 +158,12 @@ class Symmetry:
 
     def verify_initial(self, initial: GlobalState) -> None:
         """Raise AsymmetryError unless the initial state is the same under every permutation."""
-        if any(self.state(initial, self.permutations[number]) != initial for number in self.step_probes):
+        if any(self.state(initial, self.permutations[number]) != initial for number in self.tested_permutations):
             self.refuse("the processes start differently")
 
     def verify_inputs(self, pid: int, local: Value, inputs: tuple[Value, ...]) -> None:
         """Raise AsymmetryError unless permuting a process's state permutes its inputs in the same way."""
-        for permutation in [self.permutations[number] for number in self.step_probes]:
+        for permutation in [self.permutations[number] for number in self.tested_permutations]:
             permuted = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
             if permuted != {self.value(input, permutation) for input in inputs}:
                 self.refuse(f"process {pid} in {local!r} has different inputs once the processes are renamed")

@@ -1,7 +1,7 @@
-"""Drives the model of a cluster in *rounds*: one input, and the messages that follow within a group of servers.
+"""Drives the Raft model in *macro steps*: one input, and the messages that follow within a group of servers.
 
 Messages to other servers are not delivered, as in a network partition. An event that the rules or the bounds make
-impossible is skipped, so the same rounds can be given to any rules.
+impossible is skipped, so the same macro steps can be given to any rules.
 """
 
 from collections import deque
@@ -27,7 +27,7 @@ from raftspec.quorum import majority
 Group = Collection[int]
 
 MAX_DELIVERIES = 200
-"""Messages in one round. Wrong rules may answer each other without end."""
+"""The most messages that one macro step delivers, because wrong rules may answer each other without end."""
 
 MAX_TIMEOUTS = 10
 """Election timeouts that a server may let pass before it campaigns, as with leader priorities."""
@@ -35,8 +35,11 @@ MAX_TIMEOUTS = 10
 VOTING = core.VoteRequest | core.VoteResponse | core.TimeoutNow
 
 
-class Rounds:
-    """One behaviour. In all methods, `among` are the servers that get messages; without any, none is delivered."""
+class MacroStepRun:
+    """One behaviour of the model, which the methods extend by one macro step after another.
+
+    In all methods, `among` lists the servers that receive messages. If it is empty, no message is delivered.
+    """
 
     def __init__(self, semantics: Semantics, bounds: Bounds) -> None:
         self.bounds = bounds
@@ -54,7 +57,7 @@ class Rounds:
         return [each for each in self.sent if each.link == (to, sender) and isinstance(each.message, kind)]
 
     def take(self, event: Event) -> TakenEvent | None:
-        """Take one event; return None if it is impossible. One that raises is not a part of the behaviour."""
+        """Take one event; return None if it is impossible. An event that raises is not recorded."""
         taken = self.execution.take(event)
         if taken and taken.move.error is None:
             self.events.append(event)
@@ -91,7 +94,7 @@ class Rounds:
                 self.take(Event.delivery(envelope._replace(message=message), lost=True))
 
     def deliver(self, envelopes: Iterable[Envelope], among: Group = ()) -> None:
-        """Deliver messages that were sent earlier, each in a round of its own."""
+        """Deliver messages that were sent earlier, each in a macro step of its own."""
         for envelope in list(envelopes):
             self.give(envelope.to, Event.delivery(envelope).input, among)
 
@@ -128,8 +131,8 @@ def kind_of_input(input: object) -> type:
     return core.Change if isinstance(input, core.ClientRequest) and input.change else type(input)
 
 
-class RandomRounds(Rounds):
-    """Rounds with random choices, in which every step is checked. After the first violation, no event is taken."""
+class RandomRun(MacroStepRun):
+    """A run of random macro steps, which checks the properties after every event and stops at the first violation."""
 
     def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
         super().__init__(semantics, bounds)
@@ -154,7 +157,7 @@ class RandomRounds(Rounds):
         if not leads(self.server(pid)):  # its term may have been too old
             self.campaign(pid, voters)
 
-    def _round(self, pid: int, kind: type, among: Group) -> None:
+    def _give_random(self, pid: int, kind: type, among: Group) -> None:
         """Give a random input of a kind. If the server takes no such input, an old message arrives instead."""
         if kind is core.ClientRequest:
             self.write(pid, among)

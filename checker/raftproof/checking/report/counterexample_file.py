@@ -18,7 +18,7 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery import RECOVERY
-from raftproof.checking.raft.macro_steps import Rounds
+from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.mutants import mutant_named
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelInput, without_custom_fields
@@ -124,7 +124,7 @@ def variant_of(read: Recorded, rules: str | None) -> str | None:
 def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
     """Return the events of a file. A message gets its custom fields back from the step of these rules that sent it."""
     bounds = Bounds.from_dict(read.bounds)
-    run = Rounds(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
+    run = MacroStepRun(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
     events = []
     for saved in read.events:
         event = _event(saved, bounds)

@@ -51,7 +51,7 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
         "limit": limit_text(result),
         "bounds": result.bounds,
         "mode": result.mode,
-        "by_rounds": result.by_rounds,
+        "by_epochs": result.by_epochs,
         "clock_failure": result.clock_failure,
         "symmetry": result.symmetry,
         "loses_messages": result.loses_messages,

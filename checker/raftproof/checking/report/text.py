@@ -134,7 +134,7 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
     yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)
     if result.clock_failure:
-        yield from row("fallback", f"the round-by-round search gave up, because {result.clock_failure}")
+        yield from row("fallback", f"the epoch-by-epoch search gave up, because {result.clock_failure}")
     yield from _bounds_row(bounds)
     yield from row("cut off", _constraint_text(result))
     yield from rows
@@ -208,8 +208,8 @@ def _explored_text(result: Result) -> str:
     statistics = [f"search algorithm: {result.mode}"]
     if result.is_abstract:
         statistics.append("each abstract state stands for many real states")
-    if result.by_rounds:
-        statistics.append("one round (term) at a time")
+    if result.by_epochs:
+        statistics.append("one epoch (term) at a time")
     if result.symmetry and result.all_states:
         statistics.append(f"{counted(result.all_states, 'state')} without symmetry")
     if result.local_vectors is not None and result.mode != "variables":

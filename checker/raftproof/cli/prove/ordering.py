@@ -5,7 +5,7 @@ from functools import partial
 
 from raftproof.checking.raft.process import Crash
 from raftproof.checking.raft.suite import SUITE
-from raftproof.checking.raft.suite.rule_comparison import Clues, probe_all
+from raftproof.checking.raft.suite.rule_comparison import Clues, compare_rules
 from raftproof.common.tasks import Tasks
 from raftproof.proving.code import theorems as code
 from raftproof.proving.liveness import theorems as liveness
@@ -15,15 +15,15 @@ from raftproof.proving.liveness.views import Restart
 def find_suspects(variant: str, tasks: Tasks) -> list[str]:
     """Return the names of the theorems about code and liveness that are most likely to fail, in that order."""
     tours = [exploration for exploration in SUITE if exploration.tour]
-    ((_, clues),) = tasks.completed(partial(probe_all, variant), [tours], 1)
+    ((_, clues),) = tasks.completed(partial(compare_rules, variant), [tours], 1)
     return suspects_from(clues.values()) if clues else []
 
 
-def suspects_from(probes: Collection[Clues]) -> list[str]:
+def suspects_from(comparisons: Collection[Clues]) -> list[str]:
     """Return the theorems whose inputs took a forbidden step, then a different step, and then called a changed rule."""
-    forbidden = {input for clues in probes for input in clues.forbidden}
-    differing = {difference.input for clues in probes for difference in clues.differences}
-    reaching = {input for clues in probes for input in clues.reaching}
+    forbidden = {input for clues in comparisons for input in clues.forbidden}
+    differing = {difference.input for clues in comparisons for difference in clues.differences}
+    reaching = {input for clues in comparisons for input in clues.reaching}
     names = []
     for inputs in (forbidden, differing, reaching):
         if Crash in inputs:

@@ -13,7 +13,7 @@ from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.coverage.features import FEATURES, PAIRS
 from raftproof.checking.raft.coverage.situations import OF_ROLES, REASONS, UNREACHABLE, count_situations, situations_of
 from raftproof.checking.raft.coverage.tours import TOURS
-from raftproof.checking.raft.macro_steps import Rounds
+from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.rules import code_of
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import SUITE, Exploration, pairs_within
@@ -34,9 +34,9 @@ def explored(bounds: Bounds, variant: str | None = None, tour: str | None = None
 
 
 @cache
-def driven(name: str) -> Rounds:
+def driven(name: str) -> MacroStepRun:
     bounds, drive = TOURS[name]
-    run = Rounds(Semantics(raft_system(bounds)), bounds)
+    run = MacroStepRun(Semantics(raft_system(bounds)), bounds)
     drive(run)
     return run
 

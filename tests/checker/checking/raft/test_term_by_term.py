@@ -62,7 +62,7 @@ def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: p
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
     monkeypatch.setattr("raftproof.checking.raft.rules.core_digest", lambda: "edited")  # so that the audit is complete
     result = problem_of(bounds).check(WHOLE)
-    assert (result.verdict, result.by_rounds, result.clock_failure) == ("holds", True, None)
+    assert (result.verdict, result.by_epochs, result.clock_failure) == ("holds", True, None)
 
 
 @pytest.mark.thorough
@@ -122,7 +122,7 @@ def test_the_cases_together_reach_all_logs(bounds: Bounds) -> None:
 @pytest.mark.parametrize("servers", [3, 5])
 def test_figure_8_needs_no_hints(servers: int) -> None:
     result = problem_of(Bounds(servers, terms=4, writes=0, batch=1), "commit-old-terms").check(WHOLE)
-    assert (result.counterexample.violated, result.by_rounds) == ("Leader Completeness", True)
+    assert (result.counterexample.violated, result.by_epochs) == ("Leader Completeness", True)
     assert_replays(result, "commit-old-terms")
 
 
@@ -130,7 +130,7 @@ def test_figure_8_needs_no_hints(servers: int) -> None:
 def test_the_membership_bug_of_2015_needs_no_hints() -> None:
     bounds = Bounds(servers=4, terms=3, writes=0, changes=2)
     result = problem_of(bounds, "change-before-own-commit", "Leader Completeness").check(WHOLE)
-    assert (result.counterexample.violated, result.by_rounds) == ("Leader Completeness", True)
+    assert (result.counterexample.violated, result.by_epochs) == ("Leader Completeness", True)
 
 
 def without_hints(name: str) -> Bounds:
@@ -141,7 +141,7 @@ def without_hints(name: str) -> Bounds:
 def test_each_mutant_is_caught_by_terms_without_hints(name: str) -> None:
     result = problem_of(without_hints(name), name).search(WHOLE)
     assert result.verdict == "violated"
-    assert result.by_rounds or name == "snapshot-drops-suffix"  # the walks cannot confirm its first alarm
+    assert result.by_epochs or name == "snapshot-drops-suffix"  # the walks cannot confirm its first alarm
     assert_replays(result, name)
 
 
@@ -273,5 +273,5 @@ class ForgetsItsLeaderForANewerCandidate(Raft):
 def test_a_fallback_holds_only_if_it_covers_the_announced_bounds(crashes: int, verdict: str) -> None:
     bounds = Bounds(servers=2, writes=0, crashes=crashes)
     result = problem_of(bounds, f"{__name__}:ForgetsItsLeaderForANewerCandidate", "Election Safety").search(WHOLE)
-    assert (result.verdict, result.by_rounds) == (verdict, False)
-    assert "stays in an earlier round" in result.clock_failure
+    assert (result.verdict, result.by_epochs) == (verdict, False)
+    assert "stays in an earlier epoch" in result.clock_failure

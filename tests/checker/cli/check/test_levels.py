@@ -95,11 +95,11 @@ def test_a_level_without_the_requested_property_is_skipped() -> None:
 
 
 @pytest.mark.parametrize(
-    ("by_rounds", "crashes", "words"), [(True, 2, "any number of"), (True, 0, "0"), (False, 2, "2")]
+    ("by_epochs", "crashes", "words"), [(True, 2, "any number of"), (True, 0, "0"), (False, 2, "2")]
 )
-def test_only_a_search_by_terms_covers_any_number_of_crashes(by_rounds: bool, crashes: int, words: str) -> None:
+def test_only_a_search_by_terms_covers_any_number_of_crashes(by_epochs: bool, crashes: int, words: str) -> None:
     bounds = Bounds(crashes=crashes)
-    result = replace(result_without_statistics(bounds, INTERRUPTED, 0), by_rounds=by_rounds)
+    result = replace(result_without_statistics(bounds, INTERRUPTED, 0), by_epochs=by_epochs)
     assert level_words(LevelResult(bounds, result)).endswith(f", {words} crashes")
 
 

@@ -18,7 +18,7 @@ from raftproof.checking.raft.stages.pipeline import new_check
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.ordering import COSTS_S, likely_explorations
 from raftproof.checking.raft.suite.results import collect_results
-from raftproof.checking.raft.suite.rule_comparison import Clues, Difference, probe_all
+from raftproof.checking.raft.suite.rule_comparison import Clues, Difference, compare_rules
 from raftproof.checking.raft.suite.runner import SuiteRun, plan_waves
 from raftproof.cli.prove.ordering import suspects_from
 from raftproof.common.budget import Budget, SearchLimits
@@ -47,18 +47,18 @@ def rules_that_fail(failure: Any) -> type[Raft]:
 
 def test_answers_decide_the_order_even_if_only_step_is_overridden() -> None:
     suite = [PLAIN, WITH_PRE_VOTE]
-    clues = probe_all(rules_that_fail(lambda: 1 / 0), suite)
+    clues = compare_rules(rules_that_fail(lambda: 1 / 0), suite)
     assert [found.has_violation for found in clues.values()] == [False, True]
     assert likely_explorations(suite, clues)[0] == WITH_PRE_VOTE
 
 
-def test_the_alarm_for_a_rule_that_hangs_ends_only_the_probes() -> None:
-    clues = probe_all(rules_that_fail(lambda: signal.raise_signal(signal.SIGALRM)), [WITH_PRE_VOTE, PLAIN])
+def test_the_alarm_for_a_rule_that_hangs_ends_only_the_comparisons() -> None:
+    clues = compare_rules(rules_that_fail(lambda: signal.raise_signal(signal.SIGALRM)), [WITH_PRE_VOTE, PLAIN])
     assert clues[PLAIN.name] == Clues()
 
 
 def test_custom_fields_are_no_difference() -> None:
-    clues = probe_all(HeartbeatsNameReadsById, [PLAIN])[PLAIN.name]
+    clues = compare_rules(HeartbeatsNameReadsById, [PLAIN])[PLAIN.name]
     assert clues.reaching
     assert not clues.differences
 
@@ -83,11 +83,11 @@ def test_every_cost_belongs_to_an_exploration() -> None:
 def test_every_exploration_runs_exactly_once(loses_worker: bool) -> None:
     clues = {part.name: Clues(has_violation=part is SUITE[70]) for part in SUITE}
 
-    class FakeProbes(Tasks):
+    class FakeComparisons(Tasks):
         def completed(self, *_: Any, **__: Any) -> Iterator[Any]:
             yield None, None if loses_worker else clues
 
-    waves = plan_waves(SUITE, FakeProbes(), SuiteRun("forget-log", (), None, True), Budget(SearchLimits(), None))
+    waves = plan_waves(SUITE, FakeComparisons(), SuiteRun("forget-log", (), None, True), Budget(SearchLimits(), None))
     order = [position for wave in waves for position in wave]
     assert order[:3] == [0, 1, 2 if loses_worker else 70]
     assert sorted(order) == list(range(len(SUITE)))

@@ -97,7 +97,7 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     assert verdicts == {name: "not violated" if sampled else "holds" for name, sampled in is_sampled.items()}
     results = {part["name"]: part["result"] for part in document["explorations"]}
     assert [name for name, result in results.items() if result["clock_failure"]] == []
-    assert all(results[part.name]["by_rounds"] for part in SUITE if part.fallback)
+    assert all(results[part.name]["by_epochs"] for part in SUITE if part.fallback)
     coverage = document["coverage"]
     assert coverage["gaps"] == []
     assert coverage["statements_run"] == coverage["statements"] > 250

@@ -12,17 +12,17 @@ Rival and Mauborgne, "The trace partitioning abstract domain", TOPLAS 2007).
 The converse is false: a violation in an abstract state (an *alarm*) may be unreachable, and so may a state that
 satisfies a `sometimes` property (a *witness*). The search reports either only after it has found a real behaviour.
 
-With `System.clock`, behaviours are sorted by round, and the rounds are explored one after another. A system without a
-clock has a single round.
+With `System.clock`, behaviours are sorted by epoch, and the epochs are explored one after another. A system without a
+clock has a single epoch.
 
 Every value is stored as a number, as in `raftproof.checking.engine.tables`. An *event* is an input or a delivery for
 one process, and a set of messages is a bit mask of events. A *label* is the constraint's summary of a step. The
 *images* of a value are the results of permuting the processes in it. The modules are, from the top down:
 
-- `search`: the engine, and the sequence of rounds.
-- `states`, `names`, `voting`: the abstract states of a round, and how they are told apart.
+- `search`: the engine, and the sequence of epochs.
+- `states`, `names`, `voting`: the abstract states of an epoch, and how they are told apart.
 - `local_search`: the steps of one process in one abstract state.
-- `rounds`: what earlier rounds leave behind, and the side conditions of sorting.
+- `epochs`: what earlier epochs leave behind, and the side conditions of sorting.
 - `steps`, `numbering`, `symmetry_check`: the calls into the model.
 - `evaluator`: evaluates state properties.
 - `confirmation`: real behaviours for alarms and witnesses.

@@ -1,6 +1,6 @@
 """Confirms a violation or witness from the abstract search, by finding a real behaviour that reaches it.
 
-The abstract search leaves a map: which *waypoints* (round, ghost and keys) lead to which. Random walks of the real
+The abstract search leaves a map: which *waypoints* (epoch, ghost and keys) lead to which. Random walks of the real
 system follow that map towards the finding. They must guess the details that the map lacks, such as votes. So
 each walk is short, and continues an earlier walk that came close (as in Go-Explore: Ecoffet and others, 2021).
 """
@@ -44,9 +44,9 @@ DELIVERY_WEIGHTS = (1, 10, 100)
 
 
 class Waypoint(NamedTuple):
-    """A round and the name of an abstract state, without the voting case, which a real state does not determine."""
+    """An epoch and the name of an abstract state, without the voting case, which a real state does not determine."""
 
-    round: int
+    epoch: int
     name: StateName
 
 
@@ -272,4 +272,4 @@ class GuidedSearch:
 
     def _waypoint_of(self, path: WalkedPath) -> Waypoint:
         name, _ = self._naming.without_case(self._steps.ghosts.number(path.abstract_ghost), path.keys)
-        return Waypoint(max(map(self._steps.clock.round_of, path.state.processes)), name)
+        return Waypoint(max(map(self._steps.clock.epoch_of, path.state.processes)), name)

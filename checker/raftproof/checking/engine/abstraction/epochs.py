@@ -1,10 +1,10 @@
-"""One round (term or ballot) of an abstraction search, and the conditions for exploring rounds separately.
+"""One epoch (term or ballot) of an abstraction search, and the conditions for exploring epochs separately.
 
-A step belongs to the round in which it ends. Earlier rounds leave two things behind, and neither is assumed harmless:
+A step belongs to the epoch in which it ends. Earlier epochs leave two things behind, and neither is assumed harmless:
 
-- *Stale* messages. If an abstract state of an earlier round leads to an abstract state of this round, then all its
+- *Stale* messages. If an abstract state of an earlier epoch leads to an abstract state of this epoch, then all its
   messages are delivered to the nodes of the later state.
-- *Dormant* nodes, which have not entered this round. Dormant nodes that have the same key and look the same to every
+- *Dormant* nodes, which have not entered this epoch. Dormant nodes that have the same key and look the same to every
   property form a *class*. Abstract states store only one node of each class, its *example*, which can do whatever any
   node of the class can do.
 """
@@ -17,22 +17,22 @@ from raftproof.checking.engine.abstraction.numbering import bits_of, mask_of
 from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, NO_EFFECT, AlarmError, StepTable
 
 
-class RoundSteps:
-    """The steps that end in round `number`. Dormant nodes are merged only if they have the same `signature`."""
+class EpochSteps:
+    """The steps that end in epoch `number`. Dormant nodes are merged only if they have the same `signature`."""
 
     def __init__(
-        self, steps: StepTable, number: int, earlier: "RoundSteps | None", signature: Callable[[int], Hashable]
+        self, steps: StepTable, number: int, earlier: "EpochSteps | None", signature: Callable[[int], Hashable]
     ) -> None:
         self.steps = steps
         self.number = number
         self.sent = 0
-        """The mask of all messages that were sent in this round. `RoundStates.expand` adds to it."""
+        """The mask of all messages that were sent in this epoch. `EpochStates.expand` adds to it."""
         self.ghost_updates: dict[tuple[int, int], int | None] = {}
-        """The next ghost for each (ghost, label) pair that has occurred in this round; None if it is forbidden."""
+        """The next ghost for each (ghost, label) pair that has occurred in this epoch; None if it is forbidden."""
         self.departures: defaultdict[int, defaultdict[int, set[int]]] = (
             earlier.departures if earlier else defaultdict(lambda: defaultdict(set))
         )
-        """For each later round and each node, the effects that enter that round without a message sent in it."""
+        """For each later epoch and each node, the effects that enter that epoch without a message sent in it."""
 
         self._arrivals: dict[int, set[int]] = self.departures.pop(number, {})
         # Every node receives one stale message of each type at once. `deliver_stale` delivers the others later,
@@ -53,10 +53,10 @@ class RoundSteps:
         self._own_effects = cache(self._compute_own_effects)
         self._waking_effects = cache(self._compute_waking_effects)
         self._awake_representatives = cache(self._compute_awake_representatives)
-        self._round_of = cache(self._compute_round_of)
+        self._epoch_of = cache(self._compute_epoch_of)
 
     def can_begin(self, ghosts: Collection[int]) -> bool:
-        """Return whether the constraint lets any process enter this round under one of these ghosts."""
+        """Return whether the constraint lets any process enter this epoch under one of these ghosts."""
         labels = {self.steps.effects.values[effect].label for effects in self._arrivals.values() for effect in effects}
         if None in labels:
             return True
@@ -87,7 +87,7 @@ class RoundSteps:
     # Effects
 
     def own_effects(self, node: int) -> list[int]:
-        """Return the effects that a node can have without any message of this round."""
+        """Return the effects that a node can have without any message of this epoch."""
         representative, permutation = self.steps.nodes.origin(node)
         return [self.steps.permuted_effect(effect, permutation) for effect in self._own_effects(representative)]
 
@@ -109,7 +109,7 @@ class RoundSteps:
         return self.steps.with_all_images(mask_of(first.values()))
 
     def deliver_stale(self, nodes: frozenset[int], stale: int) -> bool:
-        """Deliver messages of earlier rounds to the `nodes` that are not dormant. Return whether any effect is new.
+        """Deliver messages of earlier epochs to the `nodes` that are not dormant. Return whether any effect is new.
 
         `stale` must include all permuted images of its messages. A new effect is added to the node's `own_effects`, so
         the abstract states must then be expanded again.
@@ -131,7 +131,7 @@ class RoundSteps:
         return sorted({self.steps.nodes.origin(node)[0] for node in nodes if node not in self.examples})
 
     def delivery_effects(self, node: int, event: int) -> list[int]:
-        """Return the effects of delivering a message of this round. A dormant node has the effects of its class."""
+        """Return the effects of delivering a message of this epoch. A dormant node has the effects of its class."""
         steps = self.steps
         if node not in self.examples:
             effect = steps.delivery_effect(node, event)
@@ -141,13 +141,13 @@ class RoundSteps:
         return [steps.permuted_effect(effect, permutation) for effect in effects]
 
     def _compute_waking_effects(self, example: int, event: int) -> list[int]:
-        """Deliver a message to each dormant node of a class, and return the effects that enter this round."""
+        """Deliver a message to each dormant node of a class, and return the effects that enter this epoch."""
         effects = set()
         for node in self._classes[example]:
             effect = self.steps.delivery_effect(node, event, "newer")
             if effect in effects:
                 continue
-            after = self._round_of(effect)
+            after = self._epoch_of(effect)
             if after is None or after < self.number:
                 self._require_ignored(node, effect)
             elif self._belongs_here(node, effect):
@@ -155,15 +155,15 @@ class RoundSteps:
         return sorted(effects)
 
     def _belongs_here(self, node: int, effect: int) -> bool:
-        """Return whether an effect must be explored in this round. If it enters a later round, save it for then."""
-        after = self._round_of(effect)
+        """Return whether an effect must be explored in this epoch. If it enters a later epoch, save it for then."""
+        after = self._epoch_of(effect)
         if after is None or after <= self.number:
             return effect not in (NO_EFFECT, IMPOSSIBLE)
         self._add_departure(self.departures[after], node, effect)
         return False
 
     def _add_departure(self, departures: defaultdict[int, set[int]], node: int, effect: int) -> None:
-        """Save an effect and all its images for a later round. That round needs the images if it renames processes."""
+        """Save an effect and all its images for a later epoch. That epoch needs the images if it renames processes."""
         steps = self.steps
         queue = [(node, effect)]
         for node, effect in queue:  # it grows during the loop
@@ -172,9 +172,9 @@ class RoundSteps:
                 generators = steps.group.generators
                 queue += [(steps.nodes.permuted(node, by), steps.permuted_effect(effect, by)) for by in generators]
 
-    def _compute_round_of(self, effect: int) -> int | None:
+    def _compute_epoch_of(self, effect: int) -> int | None:
         node = self.steps.effects.values[effect].node
-        return None if node is None else self.steps.reading(node).round
+        return None if node is None else self.steps.reading(node).epoch
 
     def next_ghost(self, ghost: int, label: int) -> int | None:
         after = self.ghost_updates[ghost, label] = self.steps.next_ghost(ghost, label)
@@ -183,27 +183,27 @@ class RoundSteps:
     # Side conditions
 
     def _require_ignored(self, node: int, effect: int) -> None:
-        """Raise AlarmError if a message of this round affects a process that stays in an earlier round.
+        """Raise AlarmError if a message of this epoch affects a process that stays in an earlier epoch.
 
-        Sorting by round would put this delivery before the step that sends the message, so it must do nothing.
+        Sorting by epoch would put this delivery before the step that sends the message, so it must do nothing.
         """
         after, sent, label = self.steps.effects.values[effect]
         if label is not None:
             self.steps.allow(effect)
             self._ignored_labels |= self._images([label])
         if sent or after not in (None, node):
-            raise AlarmError(f"a message of round {self.number} may affect a process that stays in an earlier round")
+            raise AlarmError(f"a message of epoch {self.number} may affect a process that stays in an earlier epoch")
 
     def verify_ghosts(self, ghosts: Collection[int]) -> None:
-        """Raise AlarmError unless the constraint allows steps of earlier rounds to be moved before this round's steps.
+        """Raise AlarmError unless the constraint allows steps of earlier epochs to be moved before this epoch's steps.
 
         The reordered steps must still satisfy the constraint, and must lead to the same ghost. `ghosts` lists the
-        ghosts of this round's abstract states.
+        ghosts of this epoch's abstract states.
         """
         next_ghost = self.steps.next_ghost
         for label in sorted(self._ignored_labels):
             if any(next_ghost(ghost, label) not in (None, ghost) for ghost in ghosts):
-                raise AlarmError("the constraint may count a message that a process of an earlier round ignores")
+                raise AlarmError("the constraint may count a message that a process of an earlier epoch ignores")
         for (ghost, later), middle in self.ghost_updates.items():
             if middle is None:
                 continue
@@ -212,7 +212,7 @@ class RoundSteps:
                 if unsorted is not None:
                     first = next_ghost(ghost, earlier)
                     if first is None or next_ghost(first, later) != unsorted:
-                        raise AlarmError("the constraint may depend on the order of steps in different rounds")
+                        raise AlarmError("the constraint may depend on the order of steps in different epochs")
 
     def _images(self, labels: Iterable[int]) -> set[int]:
         return {image for label in labels for image in self.steps.labels.orbit(label)}

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection
 from functools import cache
 from typing import NamedTuple
 
-from raftproof.checking.engine.abstraction.epochs import RoundSteps
+from raftproof.checking.engine.abstraction.epochs import EpochSteps
 from raftproof.checking.engine.abstraction.numbering import bits_of
 from raftproof.checking.engine.abstraction.voting import Stance, permits_vote
 
@@ -36,7 +36,7 @@ class Exit(NamedTuple):
 
 
 class NodeEffects:
-    """The effects found so far for one node. `own` lists the effects that need no message of the current round."""
+    """The effects found so far for one node. `own` lists the effects that need no message of the current epoch."""
 
     __slots__ = ("causes", "delivered", "own")
 
@@ -47,13 +47,13 @@ class NodeEffects:
 
 
 class LocalSearch:
-    """Explores the steps of one process at a time within a round.
+    """Explores the steps of one process at a time within an epoch.
 
     `key_after(key, node)` returns the abstraction key that a process has after it enters `node`.
     """
 
-    def __init__(self, current: RoundSteps, key_after: Callable[[int, int], int]) -> None:
-        self._round = current
+    def __init__(self, current: EpochSteps, key_after: Callable[[int, int], int]) -> None:
+        self._epoch = current
         self._steps = current.steps
         self._key_after = key_after
         self._effects: dict[int, NodeEffects] = {}
@@ -82,8 +82,8 @@ class LocalSearch:
         return self.shared(one | other)
 
     def _compute_permuted(self, nodes: NodeSet, permutation: int) -> NodeSet:
-        """Return the image of a set of nodes. A node of an earlier round is replaced by the example of its class."""
-        examples = self._round.examples
+        """Return the image of a set of nodes. A node of an earlier epoch is replaced by the example of its class."""
+        examples = self._epoch.examples
         reduced = {examples.get(node, node) for node in nodes}
         images = (self._steps.nodes.permuted(node, permutation) for node in reduced)
         return self.shared({examples.get(image, image) for image in images})
@@ -130,12 +130,12 @@ class LocalSearch:
         for node in nodes:
             known = self._effects.get(node)
             if known is None:
-                known = self._effects[node] = NodeEffects(self._round.own_effects(node))
+                known = self._effects[node] = NodeEffects(self._epoch.own_effects(node))
             causes = known.causes
             delivered = known.delivered | inbox
             if delivered != known.delivered:
                 for event in bits_of(delivered ^ known.delivered):
-                    for effect in self._round.delivery_effects(node, event):
+                    for effect in self._epoch.delivery_effects(node, event):
                         causes[effect] = causes.get(effect, 0) | 1 << event
                 known.delivered = delivered
             possible.update(known.own, [effect for effect, messages in causes.items() if messages & inbox])
@@ -147,7 +147,7 @@ class LocalSearch:
         node, _, label = steps.effects.values[effect]
         if node is None:
             return position
-        ghost = position.ghost if label is None else self._round.next_ghost(position.ghost, label)
+        ghost = position.ghost if label is None else self._epoch.next_ghost(position.ghost, label)
         if ghost is None:
             return None
         if label is not None:

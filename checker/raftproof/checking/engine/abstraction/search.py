@@ -1,14 +1,14 @@
-"""The abstraction search: grows abstract states, round by round, until no step leaves them."""
+"""The abstraction search: grows abstract states, epoch by epoch, until no step leaves them."""
 
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from functools import cache, partial
 from itertools import product
 
 from raftproof.checking.engine.abstraction.confirmation import GuidedSearch, Waypoint, WaypointGraph
-from raftproof.checking.engine.abstraction.epochs import RoundSteps
+from raftproof.checking.engine.abstraction.epochs import EpochSteps
 from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
 from raftproof.checking.engine.abstraction.state_names import Naming, StateName
-from raftproof.checking.engine.abstraction.states import AbstractState, RoundStates
+from raftproof.checking.engine.abstraction.states import AbstractState, EpochStates
 from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable
 from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
 from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
@@ -67,7 +67,7 @@ class AbstractionSearch:
         self._merges_only_networks = options.merges_only_networks or system.abstraction_key is None
         self._naming = Naming(self._steps, self._merges_only_networks)
         self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
-        self._rounds: list[RoundStates] = []
+        self._epochs: list[EpochStates] = []
         self._graph = WaypointGraph()
         self._waypoint: Waypoint | None = None  # locates the abstract state that is being expanded
         self._witness_waypoints: dict[str, Waypoint] = {}
@@ -101,61 +101,61 @@ class AbstractionSearch:
                 self.inconclusive_reason = None
 
     def _explore(self) -> None:
-        current = self._begin_first_round()
-        ghosts = self._explore_round()
+        current = self._begin_first_epoch()
+        ghosts = self._explore_epoch()
         while current.departures:
-            current = RoundSteps(self._steps, min(current.departures), current, self._signature)
+            current = EpochSteps(self._steps, min(current.departures), current, self._signature)
             if current.can_begin(ghosts):
-                self._begin_next_round(current)
-                ghosts = self._explore_round()
+                self._begin_next_epoch(current)
+                ghosts = self._explore_epoch()
 
-    def _begin_first_round(self) -> RoundSteps:
+    def _begin_first_epoch(self) -> EpochSteps:
         steps = self._steps
         initial = self.semantics.initial()
         nodes = [steps.nodes.number(node) for node in enumerate(initial.processes)]
-        number, *others = {steps.reading(node).round for node in nodes}
+        number, *others = {steps.reading(node).epoch for node in nodes}
         if others:
-            raise AlarmError("the processes start in different rounds")
-        first = RoundSteps(steps, number, None, self._signature)
-        self._rounds.append(RoundStates(first, self._naming))
+            raise AlarmError("the processes start in different epochs")
+        first = EpochSteps(steps, number, None, self._signature)
+        self._epochs.append(EpochStates(first, self._naming))
         keys = tuple(self._naming.key_after(None, node) for node in nodes)
         name = StateName(no_prediction(len(nodes)), False, steps.ghosts.number(initial.ghost), keys)
         network = sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps)
         self._split_into_cases({name: AbstractState(tuple(frozenset([node]) for node in nodes), network)})
         return first
 
-    def _begin_next_round(self, current: RoundSteps) -> None:
-        self._steps.require_short(len(self._rounds))
+    def _begin_next_epoch(self, current: EpochSteps) -> None:
+        self._steps.require_short(len(self._epochs))
         self.depth += 1
-        earlier = self._rounds[-1]
+        earlier = self._epochs[-1]
         earlier.drop_caches()
         current.classify_dormant_nodes()
-        self._rounds.append(RoundStates(current, self._naming))
-        boundary = self._rounds[-1].boundary_after(earlier)
+        self._epochs.append(EpochStates(current, self._naming))
+        boundary = self._epochs[-1].boundary_after(earlier)
         for name in boundary:
-            self._graph.predecessors[Waypoint(current.number, name)].add(Waypoint(earlier.round.number, name))
+            self._graph.predecessors[Waypoint(current.number, name)].add(Waypoint(earlier.epoch.number, name))
         self._split_into_cases(boundary)
 
     def _split_into_cases(self, boundary: dict[StateName, AbstractState]) -> None:
-        """Start the current round by copying each abstract state in `boundary` once for every voting case."""
+        """Start the current epoch by copying each abstract state in `boundary` once for every voting case."""
         for name, state in boundary.items():
             for case in voting_cases(len(self._system.processes), self._steps.clock.voting):
                 self._tick()
-                self._rounds[-1].merge(name._replace(case=case), state)
+                self._epochs[-1].merge(name._replace(case=case), state)
 
     def _signature(self, node: int) -> Hashable:
-        """Return the facts that later rounds need about a dormant node, whose process is still in an earlier round.
+        """Return the facts that later epochs need about a dormant node, whose process is still in an earlier epoch.
 
         Nodes with equal signatures may be merged. Properties of a single process are omitted, because they were already
-        evaluated on the node in its own round.
+        evaluated on the node in its own epoch.
         """
         pid, state = self._steps.nodes.values[node]
         views = [evaluator.view_of(node) for evaluator in self._evaluators if evaluator.property.over != "process"]
         return pid, self._naming.key_after(None, node), self._steps.clock.remembered(state), *views
 
-    def _explore_round(self) -> list[int]:
-        """Expand the abstract states of the current round until none grows, and return their ghosts."""
-        current = self._rounds[-1]
+    def _explore_epoch(self) -> list[int]:
+        """Expand the abstract states of the current epoch until none grows, and return their ghosts."""
+        current = self._epochs[-1]
         while current.grown:
             if self.depth == self.limits.max_depth:
                 for name in current.grown:  # these states are within the limit, although their successors are not
@@ -175,10 +175,10 @@ class AbstractionSearch:
                 self._deliver_stale(current)
         self._waypoint = None
         ghosts = sorted({name.ghost for name in current.states})
-        current.round.verify_ghosts(ghosts)
+        current.epoch.verify_ghosts(ghosts)
         return ghosts
 
-    def _expand(self, current: RoundStates, name: StateName) -> None:
+    def _expand(self, current: EpochStates, name: StateName) -> None:
         self._waypoint = waypoint = self._waypoint_of(name)
         wins = []
         for target, state in current.expand(name):
@@ -202,9 +202,9 @@ class AbstractionSearch:
             self._evaluators.remove(evaluator)
         self._locate_witnesses(waypoint)
 
-    def _deliver_stale(self, current: RoundStates) -> None:
-        """Deliver the messages of earlier rounds. If any has a new effect, queue all abstract states for expansion."""
-        deliver = cache(current.round.deliver_stale)
+    def _deliver_stale(self, current: EpochStates) -> None:
+        """Deliver the messages of earlier epochs. If any has a new effect, queue all abstract states for expansion."""
+        deliver = cache(current.epoch.deliver_stale)
         has_new_effect = False
         for name, state in current.states.items():
             if state.stale:
@@ -226,7 +226,7 @@ class AbstractionSearch:
 
     def _waypoint_of(self, name: StateName) -> Waypoint:
         name, _ = self._naming.without_case(name.ghost, name.keys)
-        return Waypoint(self._rounds[-1].round.number, name)
+        return Waypoint(self._epochs[-1].epoch.number, name)
 
     def _confirm_violation(self) -> None:
         """Look for a real behaviour that violates a property, by searching towards the state that raised the alarm."""
@@ -270,7 +270,7 @@ class AbstractionSearch:
         if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
             # A single abstract state can grow without end, so its nodes count too.
             states = max(self.states, len(self._steps.inputs))
-            waiting = sum(len(current.grown) for current in self._rounds[-1:])
+            waiting = sum(len(current.grown) for current in self._epochs[-1:])
             self.budget.require_within_limits(states, self.transitions, self.depth, waiting)
         self._ticks += 1
 
@@ -282,8 +282,8 @@ class AbstractionSearch:
     def abstract_states(self) -> Iterator[tuple[list[list[Value]], Value]]:
         """Yield each abstract state as the possible states of each process, and the ghost."""
         values = self._steps.nodes.values
-        for current in self._rounds:
-            nodes_like = current.round.nodes_like
+        for current in self._epochs:
+            nodes_like = current.epoch.nodes_like
             for name, state in current.states.items():
                 node_sets = [[values[like][1] for node in nodes for like in nodes_like(node)] for nodes in state.nodes]
                 yield node_sets, self._steps.ghosts.values[name.ghost]
@@ -292,7 +292,7 @@ class AbstractionSearch:
 
     @property
     def states(self) -> int:
-        return sum(len(current.states) for current in self._rounds)
+        return sum(len(current.states) for current in self._epochs)
 
     @property
     def local_states(self) -> int:
@@ -315,7 +315,7 @@ class AbstractionSearch:
         return b""
 
     def answers(self) -> Answers:
-        return self._steps.answers([update for current in self._rounds for update in current.round.ghost_updates])
+        return self._steps.answers([update for current in self._epochs for update in current.epoch.ghost_updates])
 
     def verify_symmetry(self) -> None:
         """Do nothing, because this engine verifies the symmetry during `run`.

@@ -12,11 +12,11 @@ from raftproof.model.system import require_hashable
 
 
 class StateName(NamedTuple):
-    """Identifies an abstract state within a round, by the facts on which all its concrete states agree."""
+    """Identifies an abstract state within an epoch, by the facts on which all its concrete states agree."""
 
     case: VotingCase
     has_winner: bool
-    """Whether the winner that `case` predicts has already won this round."""
+    """Whether the winner that `case` predicts has already won this epoch."""
 
     ghost: int
     keys: tuple[int, ...]

@@ -1,11 +1,11 @@
-"""The abstract states of one round, and how they grow."""
+"""The abstract states of one epoch, and how they grow."""
 
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from raftproof.checking.engine.abstraction.epochs import RoundSteps
+from raftproof.checking.engine.abstraction.epochs import EpochSteps
 from raftproof.checking.engine.abstraction.local_search import Exit, LocalPosition, LocalSearch, NodeSet
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, bits_of, mask_of
 from raftproof.checking.engine.abstraction.state_names import Naming, StateName
@@ -23,17 +23,17 @@ class AbstractState(NamedTuple):
     """For each process, the set of its nodes."""
 
     network: int
-    """The mask of the messages that were sent in this round."""
+    """The mask of the messages that were sent in this epoch."""
 
     stale: int = 0
-    """The mask of the messages of earlier rounds, with all their permuted images, so permutations do not change it."""
+    """The mask of the messages of earlier epochs, with all their permuted images, so permutations do not change it."""
 
 
-class RoundStates:
-    """The abstract states of a round, by canonical name."""
+class EpochStates:
+    """The abstract states of an epoch, by canonical name."""
 
-    def __init__(self, current: RoundSteps, naming: Naming) -> None:
-        self.round = current
+    def __init__(self, current: EpochSteps, naming: Naming) -> None:
+        self.epoch = current
         self.states: dict[StateName, AbstractState] = {}
         self.grown: dict[StateName, None] = {}
         """The abstract states to expand, as an ordered set. A state returns here whenever it grows."""
@@ -64,10 +64,10 @@ class RoundStates:
         self.grown[name] = None
         return True
 
-    def boundary_after(self, earlier: "RoundStates") -> dict[StateName, AbstractState]:
-        """Return the abstract states from which this round starts.
+    def boundary_after(self, earlier: "EpochStates") -> dict[StateName, AbstractState]:
+        """Return the abstract states from which this epoch starts.
 
-        They are the abstract states of the previous round without their voting cases, and all their messages are stale.
+        They are the abstract states of the previous epoch without their voting cases, and all their messages are stale.
         """
         boundary: dict[StateName, AbstractState] = {}
         with_all_images = cache(self._steps.with_all_images)
@@ -98,7 +98,7 @@ class RoundStates:
         """Take all steps within an abstract state, and yield the results of the steps that leave it."""
         exits = self._close(name)
         nodes, network, stale = self.states[name]
-        self.round.sent |= network
+        self.epoch.sent |= network
         for pid, (_, *leaving) in enumerate(exits):
             keys = list(name.keys)
             nodes_after = list(nodes)
@@ -135,7 +135,7 @@ class RoundStates:
     def _inbox(self, name: StateName, pid: int, network: int) -> int:
         """Return the mask of the messages to deliver to a process.
 
-        The winner of a round has by far the most nodes, so it pays to reuse its cached results. To make more of its
+        The winner of an epoch has by far the most nodes, so it pays to reuse its cached results. To make more of its
         inboxes equal, all abstract states in which the winner has the same key share the messages for which
         `Voting.is_evidence` is false. Delivering these extra messages is sound, because it only adds behaviours.
         """

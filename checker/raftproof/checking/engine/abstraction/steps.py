@@ -21,11 +21,11 @@ from raftproof.model import Clock, Deliver, LabelledConstraint, Send, Step, Valu
 from raftproof.model.properties import RAISED
 from raftproof.model.system import labelled
 
-ONE_ROUND = Clock(round_of=lambda _: 0)
+ONE_EPOCH = Clock(epoch_of=lambda _: 0)
 """The clock of a system that declares none."""
 
 MAX_CHAIN_LENGTH = 100
-"""A search with a clock gives up after this many rounds, or this many consecutive steps within one abstract state."""
+"""A search with a clock gives up after this many epochs, or this many consecutive steps within one abstract state."""
 
 NO_EFFECT = 0
 """The effect number for a step that changes nothing, such as the delivery of an ignored message."""
@@ -34,7 +34,7 @@ IMPOSSIBLE = 1
 """The effect number for a disabled input or a deferred message."""
 
 MessageAge = Literal["stale", "current", "newer"]
-"""How the round in which a message was sent compares with the round of its receiver."""
+"""How the epoch in which a message was sent compares with the epoch of its receiver."""
 
 
 class AlarmError(Exception):
@@ -65,9 +65,9 @@ class StepCall(NamedTuple):
 
 
 class ClockReading(NamedTuple):
-    """A node's round, its vote in that round, and whether it has won the round, according to the system's `Clock`."""
+    """A node's epoch, its vote in that epoch, and whether it has won the epoch, according to the system's `Clock`."""
 
-    round: int
+    epoch: int
     vote: int | None = None
     leads: bool = False
 
@@ -82,7 +82,7 @@ class StepTable:
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor, tick: Callable[[], None]) -> None:
         self.semantics = semantics
         self.symmetry = symmetry
-        self.clock = semantics.system.clock or ONE_ROUND
+        self.clock = semantics.system.clock or ONE_EPOCH
         self.tick = tick
         self._monitor = monitor
         self._constraint = constraint = semantics.system.constraint
@@ -177,7 +177,7 @@ class StepTable:
     def _execute_new(self, call: StepCall, age: MessageAge) -> int:
         """Execute a step that the search meets for the first time, record it for the audits, and return its effect.
 
-        Most steps deliver a message of another round. All such steps are checked, but with `Clock.audits_a_sample`,
+        Most steps deliver a message of another epoch. All such steps are checked, but with `Clock.audits_a_sample`,
         only one is recorded for each node, message type and age.
         """
         is_recorded = True
@@ -199,9 +199,9 @@ class StepTable:
         if step is None:
             return IMPOSSIBLE
         effect = self.effect_of(call, step)
-        # A step that raises has no round, so it is unknown which ghosts may forbid it.
-        has_no_round = isinstance(step, Exception) and self.clock is not ONE_ROUND
-        if self.effects.values[effect].label is None or effect in self._allowed or has_no_round:
+        # A step that raises has no epoch, so it is unknown which ghosts may forbid it.
+        has_no_epoch = isinstance(step, Exception) and self.clock is not ONE_EPOCH
+        if self.effects.values[effect].label is None or effect in self._allowed or has_no_epoch:
             self._check(call, step, effect, is_recorded)
         else:
             self._unchecked[effect].append((call, is_recorded))
@@ -236,16 +236,16 @@ class StepTable:
                     self.execute(call, is_recorded)
 
     def require_short(self, length: int) -> None:
-        """Raise AlarmError if a chain of steps or rounds is too long.
+        """Raise AlarmError if a chain of steps or epochs is too long.
 
         A counter that runs away often causes a violation on its way, so walks look for one. If they find none, a search
         without the clock takes over. It may still finish, because its system may be finite even if this one is not.
         """
-        if length > MAX_CHAIN_LENGTH and self.clock is not ONE_ROUND:
+        if length > MAX_CHAIN_LENGTH and self.clock is not ONE_EPOCH:
             raise AlarmError(f"a counter may grow without end (more than {MAX_CHAIN_LENGTH} steps in a row)")
 
     def _check(self, call: StepCall, step: Step | Exception, effect: int, is_recorded: bool) -> None:
-        """Raise AlarmError if a step raises, violates a property, returns to an earlier round or changes a vote."""
+        """Raise AlarmError if a step raises, violates a property, returns to an earlier epoch or changes a vote."""
         if isinstance(step, Exception):
             raise AlarmError(may_be_violated(RAISED))
         pid, before, input = self.arguments(call)
@@ -257,10 +257,10 @@ class StepTable:
         if after is not None:
             old = self.reading(call.node)
             new = self.reading(after)
-            if new.round < old.round:
-                raise AlarmError(f"a process may return from round {old.round} to round {new.round}")
-            if new.round == old.round and old.vote not in (None, new.vote):
-                raise AlarmError(f"a process may change its vote within round {old.round}")
+            if new.epoch < old.epoch:
+                raise AlarmError(f"a process may return from epoch {old.epoch} to epoch {new.epoch}")
+            if new.epoch == old.epoch and old.vote not in (None, new.vote):
+                raise AlarmError(f"a process may change its vote within epoch {old.epoch}")
 
     def _compute_sent_by(self, pid: int, sends: tuple[Send, ...]) -> int:
         deliveries = map(Event.delivery, self.semantics.envelopes(pid, sends))
@@ -281,7 +281,7 @@ class StepTable:
 
     def _read_clock(self, state: Value) -> ClockReading:
         voting = self.clock.voting
-        current = self.clock.round_of(state)
+        current = self.clock.epoch_of(state)
         if not isinstance(current, int):
             raise AlarmError(f"the clock returns {current!r} instead of an integer")
         return ClockReading(current, voting.vote_of(state), voting.leads(state)) if voting else ClockReading(current)

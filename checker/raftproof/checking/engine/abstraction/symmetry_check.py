@@ -18,7 +18,7 @@ def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
 
     `tells_names_apart` is true if a step property may depend on process names. In that case, or with `System.audit`,
     the check covers all permutations of all steps. Otherwise it repeats only the recorded steps, and only under the
-    permutations in `Symmetry.step_probes`.
+    permutations in `Symmetry.tested_permutations`.
     """
     verify_constraint(steps)
     if steps.semantics.system.audit or tells_names_apart:
@@ -31,7 +31,7 @@ def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
         for pid, state in (steps.nodes.values[node] for node in steps.inputs):
             steps.symmetry.verify_inputs(pid, state, steps.semantics.inputs(pid, state))
         for call in steps.recorded:
-            _verify_step(steps, call, steps.symmetry.step_probes, tells_names_apart)
+            _verify_step(steps, call, steps.symmetry.tested_permutations, tells_names_apart)
 
 
 def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:

@@ -1,7 +1,7 @@
-"""Split a round into cases according to how the processes vote.
+"""Split an epoch into cases according to how the processes vote.
 
 If abstract states were told apart by every vote, there would be far too many. But if they said nothing about votes, a
-process could seem to vote for two candidates. So each case predicts which process will win the round first, and makes
+process could seem to vote for two candidates. So each case predicts which process will win the epoch first, and makes
 one of two predictions about the votes:
 
 - The processes of one quorum vote for nobody but the winner.
@@ -30,7 +30,7 @@ class Stance(enum.IntEnum):
 
 
 class VotingCase(NamedTuple):
-    """A prediction about the voting of a round."""
+    """A prediction about the voting of an epoch."""
 
     winner: int | None
     """The first process to win, if any process wins. None if the system declares no voting."""

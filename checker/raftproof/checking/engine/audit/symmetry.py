@@ -28,7 +28,7 @@ class PermutedCall(NamedTuple):
 
 def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers) -> None:
     """Raise ModelError unless every call of the search, when it is permuted, has the permuted result."""
-    if symmetry.probes_all:  # the search has already tried all permutations
+    if symmetry.tests_all_permutations:  # the search has already tried all permutations
         return
     orbits = Orbits(semantics, symmetry)
     orbits.verify_inputs(answers.inputs)

@@ -13,8 +13,8 @@ So a step that the constraint always forbids is never a violation, even if it ra
 count.
 
 With symmetry, every value is numbered together with all its permutations, so that a kernel can permute it by a lookup.
-The model's symmetry is not trusted: every step is executed again under some permutations, the *probes*
-(`Symmetry.step_probes`). If the results do not match, that is a ModelError.
+The model's symmetry is not trusted: every step is executed again under some permutations
+(`Symmetry.tested_permutations`). If the results do not match, that is a ModelError.
 
 The first step with a label is its *example*. The constraint sees it in place of all other steps with that label.
 """
@@ -102,7 +102,7 @@ class Tables:
             MISS_OUTCOME: for_each(self._compute_outcome),
         }
         permutation_count = len(symmetry.permutations)
-        self._probes = [0, *symmetry.step_probes]  # the permutations under which each step is executed
+        self._tested = [0, *symmetry.tested_permutations]  # the permutations under which each step is executed
         self._permute_input = {first: cache(symmetry.value) for first in semantics.same_process}
 
         # By node.
@@ -136,7 +136,7 @@ class Tables:
         self.next_ghosts = IntegerMap()
         self.labels: Interner[Value] = ExactInterner()
         self._examples: list[int] = []  # label -> its first step, which the constraint sees in place of all
-        self._probed_labels: dict[int, list[Value | None]] = {}  # example -> its label under each probe
+        self._permuted_labels: dict[int, list[Value | None]] = {}  # example -> its label under each of `_tested`
 
     @property
     def local_transitions(self) -> int:
@@ -326,13 +326,13 @@ class Tables:
         result = self.semantics.step(pid, before, input)
         if isinstance(result, Exception):
             return self._new_raising_step(node, input)
-        permuted = [self._verify_permuted(node, input, result, each) for each in self.symmetry.step_probes]
+        permuted = [self._verify_permuted(node, input, result, each) for each in self.symmetry.tested_permutations]
         if result is None:
             return DISABLED
-        probed = [ExecutedStep(pid, before, input, result), *permuted]
-        for executed in probed:
+        copies = [ExecutedStep(pid, before, input, result), *permuted]
+        for executed in copies:
             self.semantics.envelopes(executed.pid, executed.step.sends)  # raises for an unknown receiver
-        label = NO_LABEL if self._constraint is None else self._number_label(probed)
+        label = NO_LABEL if self._constraint is None else self._number_label(copies)
         return self._append_step(node, input, label)
 
     def _new_raising_step(self, node: int, input: Value) -> int:
@@ -368,8 +368,8 @@ class Tables:
             )
         return permuted
 
-    def _number_label(self, probed: list[ExecutedStep]) -> int:
-        """Return the number of a new step's label. `probed` contains the step itself, followed by its permuted copies.
+    def _number_label(self, copies: list[ExecutedStep]) -> int:
+        """Return the number of a new step's label. `copies` contains the step itself, followed by its permuted copies.
 
         A constraint that defines no labels may read any part of a step. In that case, each step gets a unique label.
         """
@@ -377,16 +377,16 @@ class Tables:
         if not isinstance(self._constraint, LabelledConstraint):
             self._examples.append(step)
             return self.labels.number(step)
-        labels = [self._constraint.label(*executed) for executed in probed]
+        labels = [self._constraint.label(*executed) for executed in copies]
         label = NO_LABEL if labels[0] is None else self.labels.number(labels[0])
         is_new_label = label == len(self._examples)
         if is_new_label:
             self._examples.append(step)
-            self._probed_labels[step] = labels
-        # The constraint sees only the example of a label. So this step must agree with it under each probe too.
-        expected = [None] * len(labels) if label == NO_LABEL else self._probed_labels[self._examples[label]]
+            self._permuted_labels[step] = labels
+        # The constraint sees only the example of a label. So this step must agree with it under each permutation too.
+        expected = [None] * len(labels) if label == NO_LABEL else self._permuted_labels[self._examples[label]]
         if labels != expected:
-            self._refuse_constraint(probed[0])
+            self._refuse_constraint(copies[0])
         return label
 
     # Stage 2: the constraint
@@ -397,26 +397,26 @@ class Tables:
         before = self.ghosts.values[ghost]
         after = self._observe(before, example, 0)
         self.semantics.ghosts.add_after(before, after)
-        for probe, permutation in enumerate(self.symmetry.step_probes, 1):
+        for position, permutation in enumerate(self.symmetry.tested_permutations, 1):
             permuted = self.ghosts.values[self.permuted_ghosts.array[ghost, permutation]]
             expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[permutation])
-            if self._observe(permuted, example, probe) != expected:
+            if self._observe(permuted, example, position) != expected:
                 self._refuse_constraint(self.executed(example))
         self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
 
-    def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
+    def _observe(self, ghost: Value, example: int, position: int) -> Value | None:
         """Pass a step to the constraint, and return the next ghost, or None if the constraint forbids the step.
 
-        The constraint sees the step `example` under the permutation `_probes[probe]`.
+        The constraint sees the step `example` under the permutation `_tested[position]`.
         """
         assert self._constraint is not None
         if example in self._raising:
-            pid, before, input, _ = self.executed(example, self._probes[probe])
+            pid, before, input, _ = self.executed(example, self._tested[position])
             return None if labelled(self._constraint).forbids(ghost, pid, before, input) else ghost
         if isinstance(self._constraint, LabelledConstraint):
-            label = self._probed_labels[example][probe]
+            label = self._permuted_labels[example][position]
             return ghost if label is None else ghost_after(self._constraint.update(ghost, label))
-        return ghost_after(self._constraint.observe(ghost, *self.executed(example, self._probes[probe])))
+        return ghost_after(self._constraint.observe(ghost, *self.executed(example, self._tested[position])))
 
     def _refuse_constraint(self, executed: ExecutedStep) -> NoReturn:
         self.symmetry.refuse(
@@ -444,9 +444,9 @@ class Tables:
     def _broken_property(self, step: int) -> str | None:
         """Return the name of a property that a step violates, or None if it violates no property.
 
-        A predicate may depend on process names, so the step is checked under every permutation in `_probes`.
+        A predicate may depend on process names, so the step is checked under every permutation in `_tested`.
         """
-        for permutation in self._probes:
+        for permutation in self._tested:
             broken = self.monitor.broken_by_step(*self.executed(step, permutation), self.depth)
             if broken is not None:
                 return broken

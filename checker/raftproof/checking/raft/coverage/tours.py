@@ -18,7 +18,7 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.tour import Tour
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import LARGE_CLUSTERS
-from raftproof.checking.raft.macro_steps import VOTING, Group, Rounds
+from raftproof.checking.raft.macro_steps import VOTING, Group, MacroStepRun
 from raftproof.checking.raft.process import MAX_REFUSED, Crash, HearsLeader
 from raftspec.quorum import majority
 
@@ -56,13 +56,13 @@ class RaftTour(NamedTuple):
     """A tour, and the cluster that takes it."""
 
     bounds: Bounds
-    drive: Callable[[Rounds], None]
+    drive: Callable[[MacroStepRun], None]
 
     def for_engine(self) -> Tour:
         return Tour(self._events, is_choice=lambda input: isinstance(input, HearsLeader))
 
     def _events(self, semantics: Semantics) -> list[Event]:
-        run = Rounds(semantics, self.bounds)
+        run = MacroStepRun(semantics, self.bounds)
         self.drive(run)
         return run.events
 
@@ -70,25 +70,25 @@ class RaftTour(NamedTuple):
 # The parts that the tours of all roles share
 
 
-def repeat_requests(run: Rounds, subject: int, among: Group) -> None:
+def repeat_requests(run: MacroStepRun, subject: int, among: Group) -> None:
     """Deliver the subject's old requests to s0 again, so that each kind of response exists in the term of s0."""
     for kind in REQUESTS:
         run.deliver(run.messages(kind, subject, 0)[:1], among)
 
 
-def ask_for_pre_votes(run: Rounds, pid: int) -> None:
+def ask_for_pre_votes(run: MacroStepRun, pid: int) -> None:
     """Let a server ask, to which only s0 answers. No term changes."""
     if run.bounds.pre_vote:
         run.campaign(pid, (0, SPARE) if pid == SPARE else (0,))  # the spare may count that pre-vote: it needs two
 
 
-def begin(run: Rounds, among: Group) -> None:
+def begin(run: MacroStepRun, among: Group) -> None:
     """Elect s0. It compacts its log, so a server that has missed the election will need its snapshot."""
     run.elect(0, among)
     run.compact(0)
 
 
-def follow_then_lead(run: Rounds, subject: int) -> None:
+def follow_then_lead(run: MacroStepRun, subject: int) -> None:
     """Let the subject follow s0, and take over from it in term 2, against the rival s1. Only s0 follows it."""
     pair = (0, subject)
     run.heartbeat(0, pair)
@@ -106,7 +106,7 @@ def follow_then_lead(run: Rounds, subject: int) -> None:
     repeat_requests(run, subject, ())
 
 
-def go_on_without(run: Rounds, subject: int, terms: int = 2) -> None:
+def go_on_without(run: MacroStepRun, subject: int, terms: int = 2) -> None:
     """Let s0 lead some more terms. In each, the subject is sent all kinds of messages, and gets none."""
     others = [pid for pid in VOTERS if pid != subject]
     for _ in range(terms):
@@ -116,7 +116,7 @@ def go_on_without(run: Rounds, subject: int, terms: int = 2) -> None:
     ask_for_pre_votes(run, 1)
 
 
-def learn_terms(run: Rounds, subject: int, campaigns: bool = False) -> None:
+def learn_terms(run: MacroStepRun, subject: int, campaigns: bool = False) -> None:
     """Tell the subject each term that it has missed, by a refused vote. Then let it restart, and catch up."""
     for refusal in run.messages(core.RequestVoteResponse, 0, subject):
         message: Any = refusal.message
@@ -131,7 +131,7 @@ def learn_terms(run: Rounds, subject: int, campaigns: bool = False) -> None:
 # The roles
 
 
-def voter(run: Rounds) -> None:
+def voter(run: MacroStepRun) -> None:
     """s2 is a deposed leader, then a follower and a pre-candidate in each later term. At last, it leads again."""
     begin(run, (0, 1))
     follow_then_lead(run, 2)
@@ -142,14 +142,14 @@ def voter(run: Rounds) -> None:
     run.write(2, VOTERS)
 
 
-def candidate(run: Rounds) -> None:
+def candidate(run: MacroStepRun) -> None:
     begin(run, (0, 1))
     follow_then_lead(run, 2)
     run.campaign(2, VOTERS, PRE_VOTING)
     go_on_without(run, 2)
 
 
-def leaving_leader(change: core.Change | core.JointChange, run: Rounds) -> None:
+def leaving_leader(change: core.Change | core.JointChange, run: MacroStepRun) -> None:
     """s2 appends its own removal, of which the others never hear."""
     begin(run, (0, 1))
     follow_then_lead(run, 2)
@@ -161,7 +161,7 @@ def leaving_leader(change: core.Change | core.JointChange, run: Rounds) -> None:
     learn_terms(run, 2)
 
 
-def leaving_follower(run: Rounds) -> None:
+def leaving_follower(run: MacroStepRun) -> None:
     """s2 is replaced by joint consensus. It hears of its removal only because its acknowledgement is late."""
     begin(run, VOTERS)
     run.give(0, core.TransferLeadership(2))
@@ -172,7 +172,7 @@ def leaving_follower(run: Rounds) -> None:
     run.deliver(run.messages(core.AppendEntriesResponse, 2, 0)[-1:], (2,))
 
 
-def joint(run: Rounds) -> None:
+def joint(run: MacroStepRun) -> None:
     """s3 replaces s1 and s2. Only the new voters answer a read, a write and a candidate; then only the old ones."""
     everyone = (*VOTERS, SPARE)
     begin(run, VOTERS)
@@ -185,14 +185,14 @@ def joint(run: Rounds) -> None:
     run.heartbeat(0, everyone)
 
 
-def lose_promotion(run: Rounds) -> None:
+def lose_promotion(run: MacroStepRun) -> None:
     """Let the spare lead as a voter, by an entry that only s0 has too. Then s1 is elected without that entry."""
     run.change(0, ADD_VOTER, (0, SPARE))
     follow_then_lead(run, SPARE)
     run.elect(1, VOTERS)
 
 
-def learner(run: Rounds) -> None:
+def learner(run: MacroStepRun) -> None:
     """s3 is a learner again after it has led, and misses its second promotion."""
     begin(run, VOTERS)
     run.change(0, ADD_LEARNER, (*VOTERS, SPARE))
@@ -204,7 +204,7 @@ def learner(run: Rounds) -> None:
     learn_terms(run, SPARE)
 
 
-def joining(run: Rounds) -> None:
+def joining(run: MacroStepRun) -> None:
     """s3 is added a second time. The new leader's first entry erases the entry by which it was a member."""
     begin(run, VOTERS)
     lose_promotion(run)
@@ -214,7 +214,7 @@ def joining(run: Rounds) -> None:
     learn_terms(run, SPARE)
 
 
-def leading_learner(run: Rounds) -> None:
+def leading_learner(run: MacroStepRun) -> None:
     """s3 has the best log, and s0 needs its vote. So it campaigns, serves s2, commits, and steps down."""
     everyone = (*VOTERS, SPARE)
     begin(run, VOTERS)
@@ -229,7 +229,7 @@ def leading_learner(run: Rounds) -> None:
     run.heartbeat(SPARE, everyone)
 
 
-def busy_leader(run: Rounds) -> None:
+def busy_leader(run: MacroStepRun) -> None:
     """s0 has a change, a write, a read, a snapshot and a transfer in flight, when s1 takes over and inherits them."""
     begin(run, (0, 1))
     run.change(0, ADD_VOTER, (0, 1))
@@ -246,7 +246,7 @@ def busy_leader(run: Rounds) -> None:
     repeat_changes(run)
 
 
-def repeat_changes(run: Rounds) -> None:
+def repeat_changes(run: MacroStepRun) -> None:
     """s1 forwards an addition that was already made, and then a removal twice. s0 inherits the redundant entries."""
     everyone = (*VOTERS, SPARE)
     for change in (ADD_VOTER, REMOVE_S2, REMOVE_S2):
@@ -257,7 +257,7 @@ def repeat_changes(run: Rounds) -> None:
 # The same roles with a stale log, between rivals
 
 
-def stay_behind(run: Rounds, subject: int) -> None:
+def stay_behind(run: MacroStepRun, subject: int) -> None:
     """The others overwrite the subject's last entries. Then its vote decides between s0 and s1, and it catches up."""
     run.compact(subject)
     go_on_without(run, subject)
@@ -266,7 +266,7 @@ def stay_behind(run: Rounds, subject: int) -> None:
     run.heartbeat(0, (*VOTERS, subject))
 
 
-def stale_leaver(change: core.Change | core.JointChange, run: Rounds) -> None:
+def stale_leaver(change: core.Change | core.JointChange, run: MacroStepRun) -> None:
     """s2 appends its removal in its second term. It needs s1 for its reads and its next election; only s0 answers."""
     for group in (VOTERS, (0, 2)):
         run.elect(2, group)
@@ -278,7 +278,7 @@ def stale_leaver(change: core.Change | core.JointChange, run: Rounds) -> None:
     stay_behind(run, 2)
 
 
-def stale_learner(run: Rounds) -> None:
+def stale_learner(run: MacroStepRun) -> None:
     run.elect(0, VOTERS)
     run.change(0, ADD_LEARNER, (*VOTERS, SPARE))
     run.write(0, (0, SPARE))
@@ -290,7 +290,7 @@ def stale_learner(run: Rounds) -> None:
     stay_behind(run, SPARE)
 
 
-def stale_joiner(run: Rounds) -> None:
+def stale_joiner(run: MacroStepRun) -> None:
     """s0 and then s1 add s3, which gets their entries only up to that change. s0 campaigns with the older log."""
     for leader in (0, 1):
         run.elect(leader, VOTERS[leader:])
@@ -305,14 +305,14 @@ def stale_joiner(run: Rounds) -> None:
     stay_behind(run, SPARE)
 
 
-def has_log(run: Rounds, pid: int, entries: core.Entries) -> bool:
+def has_log(run: MacroStepRun, pid: int, entries: core.Entries) -> bool:
     return run.server(pid).log.entries == entries
 
 
 # The sizes
 
 
-def competing_changes(run: Rounds) -> None:
+def competing_changes(run: MacroStepRun) -> None:
     """Two new leaders of four are each asked to remove another voter (the correction of 2015 to thesis 4.1)."""
     run.campaign(0, range(4))
     run.change(0, core.Change(3, core.Membership.REMOVED))
@@ -323,7 +323,7 @@ def competing_changes(run: Rounds) -> None:
     run.campaign(0, (0, 2))
 
 
-def large_cluster(servers: int, run: Rounds) -> None:
+def large_cluster(servers: int, run: MacroStepRun) -> None:
     """The first and then the last server lead with a bare quorum, whose logs all differ in length."""
     for order in (range(servers), range(servers)[::-1]):
         leader, *followers = order[: majority(servers)]

@@ -25,7 +25,7 @@ from raftproof.checking.raft.liveness.recovery_survey import HORIZON_IN_LIMITS
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
 from raftproof.checking.raft.liveness.timed_cluster import (
     MAX_EVENTS_PER_TICK,
-    PROBE_HEARTBEATS,
+    TEST_WRITE_HEARTBEATS,
     TICK_S,
     WRITE,
     EndlessExchangeError,
@@ -373,6 +373,6 @@ class Forecaster:
             raise ModelError(f"s{scenario.leader} cannot be the first leader: it wins no election even without a fault")
         give_leader(core.HeartbeatTimeout())
         give_leader(core.ClientRequest(b"old"), scenario.stale)
-        for _ in range(PROBE_HEARTBEATS):
+        for _ in range(TEST_WRITE_HEARTBEATS):
             give_leader(core.HeartbeatTimeout(), scenario.stale)
         return tuple(servers)

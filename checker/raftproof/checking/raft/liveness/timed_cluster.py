@@ -24,12 +24,12 @@ TICK_S = 1 / 8
 """Close to the default heartbeat interval, for timers that contain seconds. Unlike 0.1, it adds up without rounding."""
 
 WRITE = b"new"
-PROBE = b"probe"
+TEST_WRITE = b"probe"
 
 MAX_EVENTS_PER_TICK = 5_000
 """More events count as an endless exchange of messages."""
 
-PROBE_HEARTBEATS = 3
+TEST_WRITE_HEARTBEATS = 3
 """Rounds of heartbeats that a write may wait for, because changed rules may send entries only with a heartbeat."""
 
 CACHED_STEPS = 100_000
@@ -240,15 +240,15 @@ class TimedCluster:
             writers = [
                 leader
                 for leader in leaders
-                if count_writes(leader, leader.commit_index) and self._commits_probe(servers, leader.id)
+                if count_writes(leader, leader.commit_index) and self._commits_test_write(servers, leader.id)
             ]
             self._is_available[servers] = bool(writers)
         return self._is_available[servers]
 
-    def _commits_probe(self, start: Servers, leader: int) -> bool:
+    def _commits_test_write(self, start: Servers, leader: int) -> bool:
         servers = list(start)
         last_index = servers[leader].log.last_index
-        inputs: list[core.Input] = [core.ClientRequest(PROBE), *[core.HeartbeatTimeout()] * PROBE_HEARTBEATS]
+        inputs: list[core.Input] = [core.ClientRequest(TEST_WRITE), *[core.HeartbeatTimeout()] * TEST_WRITE_HEARTBEATS]
         for first in inputs:
             queue = deque[tuple[int, core.Input]]([(leader, first)])
             for _ in range(MAX_EVENTS_PER_TICK):

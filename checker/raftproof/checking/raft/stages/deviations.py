@@ -2,8 +2,8 @@
 
 A deviation only shows that the rules differ from Raft's. Whether they are unsafe often becomes clear only many steps
 later, beyond the bounds in which the step was found. So random continuations of its behaviour are tried, in larger
-bounds. They consist of rounds within a partition: most violations require a whole election by just the right servers,
-which single random steps rarely complete.
+bounds. They consist of macro steps within a partition: most violations require a whole election by just the right
+servers, which single random steps rarely complete.
 """
 
 import re
@@ -23,7 +23,7 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, liveness_property
-from raftproof.checking.raft.macro_steps import Group, RandomRounds, kind_of_input
+from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader
 from raftproof.checking.raft.properties import raft_properties, safety
 from raftproof.checking.raft.properties.contract import CLAUSES
@@ -152,8 +152,8 @@ def consequence_of(
     return None
 
 
-class Continuation(RandomRounds):
-    """A deviation, followed by random rounds. It ends at the first violation."""
+class Continuation(RandomRun):
+    """A deviation, followed by random macro steps. It ends at the first violation."""
 
     def __init__(
         self, semantics: Semantics, bounds: Bounds, monitor: Monitor, deviation: Sequence[Event], rng: Rng
@@ -216,7 +216,7 @@ class Continuation(RandomRounds):
         for _ in range(rng.below(4)):
             pid = rng.one_of(leaders if leaders and rng.chance(0.7) else servers)
             kind = rng.one_of(self._suspects if self._suspects and rng.chance(0.5) else KINDS)
-            self._round(pid, kind, groups[pid] if rng.chance(0.6) else ())
+            self._give_random(pid, kind, groups[pid] if rng.chance(0.6) else ())
         for pid in leaders:
             if rng.chance(0.7):
                 self.heartbeat(pid, groups[pid])

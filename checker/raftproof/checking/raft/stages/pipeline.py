@@ -513,7 +513,7 @@ def run_searches(problem: RaftCheck, case: Case, properties: Sequence[Property],
     result = run_check(exact, properties, first_attempt=search_by_terms, **options)
     if result.counterexample:
         return replace(result, bounds=bounds_containing(result.counterexample, problem).to_dict())
-    if result.clock_failure and not result.by_rounds and narrower != announced:
+    if result.clock_failure and not result.by_epochs and narrower != announced:
         return narrowed(result, narrower)
     return result
 

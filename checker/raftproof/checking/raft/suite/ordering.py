@@ -1,7 +1,7 @@
 """Chooses the explorations that run early, because they are likely to show a bug of the changed rules soon.
 
-Each exploration's chance of a violation is guessed from its probe, and weighed against its cost. A difference counts
-for less each time that a chosen exploration covers it, so a harmless change cannot crowd out a harmful one.
+Each exploration's chance of a violation is guessed from its comparison, and weighed against its cost. A difference
+counts for less each time that a chosen exploration covers it, so a harmless change cannot crowd out a harmful one.
 """
 
 from collections import Counter
@@ -48,7 +48,7 @@ MEDIUM_COST_S = 2
 SAMPLED_COST_S = 10
 
 MAX_COST_TO_DEVIATION_S = 10
-"""Even a large search soon reaches a deviation that a probe has seen."""
+"""Even a large search soon reaches a deviation that a comparison has seen."""
 
 DEVIATION_COST_S = 5
 """The additional cost of searching for the consequences of a deviation."""
@@ -62,7 +62,7 @@ CHANCE_AFTER_DIFFERENCE = 0.06
 CHANCE_OF_SAMPLED_RUNS = 0.1
 CHANCE_OF_LIVENESS = 0.003
 CHANCE_AFTER_CALL = 0.01
-"""The chance of an exploration whose probe has called a changed rule, but always got the standard answer."""
+"""The chance of an exploration whose comparison has called a changed rule, but always got the standard answer."""
 
 
 def likely_explorations(
@@ -82,7 +82,7 @@ def likely_explorations(
         if part.seeds:
             return 0 if any(earlier.seeds for earlier in chosen) else CHANCE_OF_SAMPLED_RUNS
         chance = chance_from(part, clues[part.name], covered)
-        # A probe has tried most steps of a tour. The runs that check liveness call rules beyond their bounds.
+        # A comparison has tried most steps of a tour. The runs that check liveness call rules beyond their bounds.
         if not (has_deviation or part.tour):
             chance += CHANCE_AFTER_CALL if clues[part.name].reaching else 0
             chance += CHANCE_OF_LIVENESS if LIVENESS in part.also else 0
@@ -112,5 +112,5 @@ def chance_from(part: Exploration, clues: Clues, covered: Counter[Difference]) -
         return CHANCE_AFTER_DEVIATION * novelty
     chance = CHANCE_AFTER_DIFFERENCE * novelty
     checks_liveness = LIVENESS in part.also or RECOVERY in part.also
-    # The differences that the probe has judged were safe, so the harm is more likely to be a lack of progress.
+    # The differences that the comparison has judged were safe, so the harm is more likely to be a lack of progress.
     return 3 * chance if checks_liveness else chance

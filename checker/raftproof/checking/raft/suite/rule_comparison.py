@@ -1,10 +1,10 @@
-"""Probes: short runs that find out where changed rules answer differently from the standard rules.
+"""Finds out quickly where changed rules answer differently from the standard rules, by comparing them in short runs.
 
-A probe follows an exploration's tour, or takes a few seeded random runs within its bounds. In each state, the server
-also tries its inputs and the messages that were sent to it. Evaluating properties takes far longer than comparing two
-answers, so only the steps that differ are judged.
+A comparison follows an exploration's tour, or takes a few seeded random runs within its bounds. In each state, the
+server also tries its inputs and the messages that were sent to it. Evaluating properties takes far longer than
+comparing two answers, so only the steps that differ are judged.
 
-Probes only decide the order of the work. No verdict depends on what they find or miss.
+Comparisons only decide the order of the work. No verdict depends on what they find or miss.
 """
 
 import inspect
@@ -29,7 +29,7 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.changed_rules import Overrides
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, SynchronousCluster
-from raftproof.checking.raft.macro_steps import Group, Rounds, kind_of_input
+from raftproof.checking.raft.macro_steps import Group, MacroStepRun, kind_of_input
 from raftproof.checking.raft.process import (
     NOT_OF_THE_CORE,
     Crash,
@@ -43,25 +43,25 @@ from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.properties.refinement import NAME
 from raftproof.checking.raft.rules import Variant, variant_named
 from raftproof.checking.raft.suite.explorations import Exploration
-from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SampledRounds
+from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SwarmRun
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.randomness import Rng
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 
 RUNS_PER_TERM = 2
-"""The number of random runs in a probe, for each term that its bounds allow."""
+"""The number of random runs in a comparison, for each term that its bounds allow."""
 
-ROUNDS_PER_TERM = 5
+MACRO_STEPS_PER_TERM = 5
 
 DELAY_CHANCE = 0.08
 """The chance that a random run leaves a message in flight, so that it may arrive late."""
 
 MAX_JUDGED = 6
-"""A probe judges only this many steps with the same difference, because some rules differ in every step."""
+"""A comparison judges only this many steps with the same difference, because some rules differ in every step."""
 
-MAX_PROBE_S = 5
-"""A probe takes a small fraction of a second. After this much CPU time, we assume that a rule never returns."""
+MAX_COMPARISON_S = 5
+"""A comparison takes a fraction of a second. After this much CPU time, we assume that a rule never returns."""
 
 MAX_ALARM_S = 10**8
 
@@ -78,7 +78,7 @@ class Difference(NamedTuple):
 
 @dataclass
 class Clues:
-    """What the probe of one exploration has seen."""
+    """What the comparison of one exploration has seen."""
 
     reaching: set[type] = field(default_factory=set)
     """The classes of the messages and inputs that have called a changed rule."""
@@ -88,10 +88,10 @@ class Clues:
     has_violation: bool = False
 
 
-def probe_all(
+def compare_rules(
     variant: Variant, suite: Sequence[Exploration], only: Collection[str] = (), max_seconds: float | None = None
 ) -> dict[str, Clues]:
-    """Return the clues about each exploration, by name. The explorations after the first violation get no probe.
+    """Return the clues about each exploration, by name. The explorations after the first violation are skipped.
 
     Call this function in a worker, because it sets an alarm, and the rules may change global variables.
     """
@@ -103,9 +103,9 @@ def probe_all(
     try:
         with suppress(KeyboardInterrupt), without_garbage_collection():
             for exploration in (part for part in suite if not part.seeds):
-                signal.setitimer(signal.ITIMER_PROF, MAX_PROBE_S)
+                signal.setitimer(signal.ITIMER_PROF, MAX_COMPARISON_S)
                 with suppress(Exception, SystemExit):  # the check or the proof reports what is wrong with the rules
-                    Probe(exploration, rules, only, clues[exploration.name]).run()
+                    RuleComparison(exploration, rules, only, clues[exploration.name]).run()
                 if clues[exploration.name].has_violation:
                     break
     finally:
@@ -116,7 +116,7 @@ def probe_all(
     return clues
 
 
-class Probe:
+class RuleComparison:
     """Compares the two sets of rules within the bounds of one exploration, and records the outcome in `clues`."""
 
     def __init__(self, exploration: Exploration, rules: type[Raft], only: Collection[str], clues: Clues) -> None:
@@ -144,10 +144,10 @@ class Probe:
 
     def run(self) -> None:
         if self._tour:
-            TOURS[self._tour].drive(ProbeRounds(self, Rng(0)))
+            TOURS[self._tour].drive(ComparisonRun(self, Rng(0)))
             return
         for number in range(RUNS_PER_TERM * self.bounds.terms):
-            run = ProbeRounds(self, Rng(crc32(f"{self.bounds.as_options()} {number}".encode())))
+            run = ComparisonRun(self, Rng(crc32(f"{self.bounds.as_options()} {number}".encode())))
             run.go_through_terms()
             if self._checks_liveness and (number == 0 or self._clues.differences):
                 self._judge_liveness(run.execution.processes)
@@ -247,31 +247,31 @@ def plain_output(output: core.Output) -> core.Output:
     return core.Send(output.to, without_custom_fields(output.message)) if isinstance(output, core.Send) else output
 
 
-class ProbeRounds(SampledRounds):
-    """One run of the changed rules, which shows each new state and message to a probe."""
+class ComparisonRun(SwarmRun):
+    """One run of the changed rules, which shows each new state and message to a comparison."""
 
-    def __init__(self, probe: Probe, rng: Rng) -> None:
-        super().__init__(probe.semantics, probe.bounds, Monitor([]), rng)
-        self._probe = probe
+    def __init__(self, comparison: RuleComparison, rng: Rng) -> None:
+        super().__init__(comparison.semantics, comparison.bounds, Monitor([]), rng)
+        self._comparison = comparison
         self._delays_messages = False
         self._inboxes: dict[int, dict[Deliver, None]] = defaultdict(dict)
         for pid, node in enumerate(self.execution.processes):
-            probe.try_inputs(self.execution, pid, probe.semantics.inputs(pid, node))
+            comparison.try_inputs(self.execution, pid, comparison.semantics.inputs(pid, node))
 
     def take(self, event: Event) -> TakenEvent | None:
         if self._delays_messages and event.envelope and self._rng.chance(DELAY_CHANCE):
             return None
         execution = self.execution
-        taken = Rounds.take(self, event)  # the probe judges the steps
+        taken = MacroStepRun.take(self, event)  # the comparison judges the steps
         if taken and taken.changed:
             for to, sender, message in taken.move.envelopes:
                 delivery = Deliver(sender, message)
                 self._inboxes[to][delivery] = None
-                self._probe.try_inputs(execution, to, [delivery])
+                self._comparison.try_inputs(execution, to, [delivery])
             node = execution.processes[event.pid]
             if node != taken.before:
                 inputs = execution.semantics.inputs(event.pid, node)
-                self._probe.try_inputs(execution, event.pid, [*inputs, *self._inboxes[event.pid]])
+                self._comparison.try_inputs(execution, event.pid, [*inputs, *self._inboxes[event.pid]])
         return taken
 
     def go_through_terms(self) -> None:
@@ -286,11 +286,11 @@ class ProbeRounds(SampledRounds):
             self._delays_messages = True
             if rng.chance(0.8):
                 self.deliver([envelope for envelope in list(self.sent)[earlier:] if envelope.to in group], group)
-            for _ in range(ROUNDS_PER_TERM):
+            for _ in range(MACRO_STEPS_PER_TERM):
                 pid = leader if rng.chance(0.7) else rng.one_of(self._servers)
-                self._any_round(pid, rng.one_of((group, group, self._servers, ())))
+                self._any_macro_step(pid, rng.one_of((group, group, self._servers, ())))
 
-    def _any_round(self, pid: int, among: Group) -> None:
+    def _any_macro_step(self, pid: int, among: Group) -> None:
         inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
         offered = dict.fromkeys([Deliver, *map(kind_of_input, inputs)])
         kinds = [kind for kind in offered if kind is not core.ElectionTimeout]
@@ -298,4 +298,4 @@ class ProbeRounds(SampledRounds):
         if kind is core.Change:
             self._change(pid, among)
         else:
-            self._round(pid, kind, among)
+            self._give_random(pid, kind, among)

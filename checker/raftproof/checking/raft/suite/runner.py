@@ -23,7 +23,7 @@ from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_de
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.ordering import likely_explorations
-from raftproof.checking.raft.suite.rule_comparison import MAX_ALARM_S, probe_all
+from raftproof.checking.raft.suite.rule_comparison import MAX_ALARM_S, compare_rules
 from raftproof.checking.raft.suite.sampling import SampledCheck
 from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
 from raftproof.common.tasks import EXITS_AFTER_TASK, Tasks
@@ -130,7 +130,7 @@ def run_suite(
 def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: "SuiteRun", budget: Budget) -> Iterator[Sequence[int]]:
     """Yield each position in the suite once, in waves. The likely explorations form an extra wave after the first.
 
-    The first wave takes less time than the probes, and finds the most common bugs.
+    The first wave takes less time than the comparisons, and finds the most common bugs.
     """
     ends = WAVE_ENDS if run.variant else ()
     first, *later = (range(len(suite))[start:end] for start, end in pairwise((0, *ends, len(suite))))
@@ -138,8 +138,8 @@ def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: "SuiteRun", budg
     rest = suite[len(first) :]
     early = []
     if len(rest) > 1:
-        probe = partial(probe_all, run.variant, only=run.only, max_seconds=budget.remaining_limits().max_seconds)
-        ((_, clues),) = tasks.completed(probe, [rest], 1)
+        compare = partial(compare_rules, run.variant, only=run.only, max_seconds=budget.remaining_limits().max_seconds)
+        ((_, clues),) = tasks.completed(compare, [rest], 1)
         has_own_timers = timers_of(variant_named(run.variant)) is not Timers
         likely = likely_explorations(rest, clues, has_own_timers) if clues else []
         early = [suite.index(exploration, len(first)) for exploration in likely]

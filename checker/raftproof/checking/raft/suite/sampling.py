@@ -25,7 +25,7 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
-from raftproof.checking.raft.macro_steps import Group, RandomRounds, kind_of_input
+from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
 from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.stages.deviations import tightened, tolerating
@@ -84,7 +84,7 @@ MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
 PHASES = 15
 """After each phase of a run, the cluster must be able to elect a leader and bring every member up to date."""
 
-ROUNDS_PER_PHASE = 5
+MACRO_STEPS_PER_PHASE = 5
 
 INPUT_WEIGHTS: Mapping[type, float] = {
     core.ClientRequest: 4,
@@ -99,7 +99,7 @@ INPUT_WEIGHTS: Mapping[type, float] = {
     HearsLeader: 0.5,
     Deliver: 2,
 }
-"""How often each kind of round occurs on average. `Deliver` stands for an old message that arrives late."""
+"""How often each kind of macro step occurs on average. `Deliver` stands for an old message that arrives late."""
 
 WEIGHT_FACTORS = (0.2, 1, 1, 3)
 """Each run multiplies each weight by one of these factors."""
@@ -140,7 +140,7 @@ class LazyProcess(RaftProcess):
         return super().step(node, input)
 
 
-class SampledRounds(RandomRounds):
+class SwarmRun(RandomRun):
     """One sampled run. Each server keeps its side of a partition for a while, so that logs drift far apart."""
 
     def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
@@ -150,10 +150,10 @@ class SampledRounds(RandomRounds):
         self._groups: dict[int, Group] = {}
 
     def run(self, synchronous: SynchronousCluster | None) -> None:
-        """Take all rounds, or stop at a violation. Liveness is checked only if `synchronous` is given."""
+        """Take all macro steps, or stop at a violation. Liveness is checked only if `synchronous` is given."""
         for phase in range(1, PHASES + 1):
-            for _ in range(ROUNDS_PER_PHASE):
-                self._next_round()
+            for _ in range(MACRO_STEPS_PER_PHASE):
+                self._next_macro_step()
             # Serving every kind of request takes ten times as long as settling, so it is tried only once.
             if synchronous and not self.violated and self._is_stuck(synchronous, serves_requests=phase == PHASES):
                 self.violated = LIVENESS
@@ -170,7 +170,7 @@ class SampledRounds(RandomRounds):
             return True
         return False
 
-    def _next_round(self) -> None:
+    def _next_macro_step(self) -> None:
         rng = self._rng
         if rng.chance(self._repartition_chance):
             self._groups.clear()
@@ -190,7 +190,7 @@ class SampledRounds(RandomRounds):
             self._change(pid, among)
             return
         for _ in range(rng.one_of(BURSTS) if kind in (core.ClientRequest, core.ReadRequest) else 1):
-            self._round(pid, kind, among)
+            self._give_random(pid, kind, among)
 
     def _change(self, pid: int, among: Group) -> None:
         """Request membership changes until one has an effect. Most are refused or redundant in any given state."""
@@ -247,16 +247,16 @@ class SampledCheck(RaftCheck):
         wanted = (checked for checked in known if checked.name in self.properties)
         return [tolerating(checked, self.known_deviations, bounds.servers) for checked in wanted]
 
-    def _take_run(self, seed: int, rules: type[Raft]) -> SampledRounds:
+    def _take_run(self, seed: int, rules: type[Raft]) -> SwarmRun:
         rng = Rng(seed)
         bounds = draw_bounds(rng)
         monitor = Monitor([checked for checked in self._properties_within(bounds, rules) if checked.name != LIVENESS])
-        run = SampledRounds(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, monitor, rng)
+        run = SwarmRun(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, monitor, rng)
         run.run(SynchronousCluster(bounds, bounds.raft(rules)) if LIVENESS in self.properties else None)
         gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other
         return run
 
-    def _with_violation(self, result: Result, run: SampledRounds, violated: str, rules: type[Raft]) -> Result:
+    def _with_violation(self, result: Result, run: SwarmRun, violated: str, rules: type[Raft]) -> Result:
         """Add the shrunk counterexample. It is a behaviour of the ordinary model, so that `replay` accepts it."""
         properties = self._properties_within(run.bounds, rules)
         ordinary = Semantics(raft_system(run.bounds, rules))

@@ -40,7 +40,7 @@ def level_words(level: LevelResult) -> str:
 
 def growing_bounds(level: LevelResult) -> str:
     bounds = level.bounds
-    is_unlimited = level.result.by_rounds and bounds.crashes > 0
+    is_unlimited = level.result.by_epochs and bounds.crashes > 0
     crashes = "any number of crashes" if is_unlimited else counted(bounds.crashes, "crash", "crashes")
     return f"{counted(bounds.terms, 'term')}, {counted(bounds.writes, 'write')}, {crashes}"
 

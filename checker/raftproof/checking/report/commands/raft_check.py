@@ -144,7 +144,7 @@ def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: Rep
     if bounds is None:
         return ""
     # A counterexample stays within the exact bounds, which replay needs.
-    by_terms = isinstance(result, Result) and result.by_rounds and not result.counterexample
+    by_terms = isinstance(result, Result) and result.by_epochs and not result.counterexample
     words = bounds.in_words(by_terms) + variant_text(options.variant)
     has_scrolled = options.verbose or (isinstance(result, Result) and result.cases > 1)  # each case prints a line
     return "" if words == options.title_bounds and not has_scrolled else words

@@ -39,7 +39,7 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
     """Return the rows that summarize the bounds of the explorations that have a result."""
     finished = [(part, result) for part in suite if (result := results.by_name[part.name]) is not None]
     # An exploration that could not go term by term has used its smaller, restricted bounds.
-    explored = [(part if result.by_rounds else part.restricted()) for part, result in finished]
+    explored = [(part if result.by_epochs else part.restricted()) for part, result in finished]
     exhaustive = [part for part in explored if part.is_exhaustive]
     sentences = []
     if exhaustive:
@@ -103,8 +103,8 @@ def verdict_line(exploration: Exploration, result: Result) -> str:
     elif exploration.tour:
         mark, text = "✓", f"one run of {counted(result.depth, 'step')}, plus all one-step detours"
     else:
-        explored = exploration if result.by_rounds else exploration.restricted()
-        mark, text = "✓", explored.bounds.in_brief(result.by_rounds)
+        explored = exploration if result.by_epochs else exploration.restricted()
+        mark, text = "✓", explored.bounds.in_brief(result.by_epochs)
     states = counted_states(result.states, result.is_abstract)
     statistics = f"{exploration.name:{NAME_WIDTH}} {states:>22} {result.seconds:4.0f} s"
     prefix = f"  {mark} {statistics}  "

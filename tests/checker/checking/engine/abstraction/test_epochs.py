@@ -1,4 +1,4 @@
-"""The search round by round loses no state of reference mode, or else notices that a side condition is false."""
+"""The search epoch by epoch loses no state of reference mode, or else notices that a side condition is false."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -37,7 +37,7 @@ from raftproof.common.budget import LimitError, SearchLimits
 from raftproof.common.errors import UsageError
 from tests.conftest import cases
 
-LAST_ROUND = 2
+LAST_EPOCH = 2
 MAX_REFERENCE_STATES = 1_500
 LIMITED = SearchOptions(SearchLimits(max_states=3_000))
 """A few random systems would take minutes. They are discarded, so they do not count as examples."""
@@ -48,7 +48,7 @@ FLAWS = ("goes back", "obeys the future", "changes its vote", "ordered history",
 @dataclass(frozen=True)
 class Member:
     pid: int
-    round: int = 0
+    epoch: int = 0
     at: int = 0
     vote: int | None = None
 
@@ -70,16 +70,16 @@ class RandomProtocol:
 
     def step(self, state: Member, input: Any) -> Step | None:
         sender, (kind, sent_in) = (
-            (input.sender, input.message) if isinstance(input, Deliver) else (state.pid, (input, state.round))
+            (input.sender, input.message) if isinstance(input, Deliver) else (state.pid, (input, state.epoch))
         )
-        is_special = self.flaw == "special process" and state.pid == 1 and sent_in < state.round
-        random = Random(repr((self.seed, state.round, state.at, state.vote == sender, kind, sent_in, is_special)))
-        if random.random() > self.activity and (state.round, state.at, kind) != (0, 0, "timeout"):
+        is_special = self.flaw == "special process" and state.pid == 1 and sent_in < state.epoch
+        random = Random(repr((self.seed, state.epoch, state.at, state.vote == sender, kind, sent_in, is_special)))
+        if random.random() > self.activity and (state.epoch, state.at, kind) != (0, 0, "timeout"):
             return None
         flaw = self.flaw if random.random() < 0.5 else None
-        least = state.round if flaw == "obeys the future" else max(state.round, sent_in)
-        after = 0 if flaw == "goes back" else min(LAST_ROUND, least + random.choice((0, 0, 0, 1, 1, 2)))
-        vote = state.vote if after == state.round and flaw != "changes its vote" else None
+        least = state.epoch if flaw == "obeys the future" else max(state.epoch, sent_in)
+        after = 0 if flaw == "goes back" else min(LAST_EPOCH, least + random.choice((0, 0, 0, 1, 1, 2)))
+        vote = state.vote if after == state.epoch and flaw != "changes its vote" else None
         if vote is None and random.random() < 0.5:
             vote = sender
         others = [pid for pid in range(self.processes) if pid != state.pid]
@@ -96,20 +96,20 @@ def permute(value: Any, names: tuple[int, ...]) -> Any:
 
 @dataclass
 class TwoArrivals(LabelledConstraint):
-    """Records the rounds in which a process arrives at 3, and allows two arrivals."""
+    """Records the epochs in which a process arrives at 3, and allows two arrivals."""
 
     keeps_order: bool
     initial: Any = ()
 
     def label(self, pid: int, before: Any, input: Any, step: Any) -> int | None:
-        return step.state.round if step.state.at == 3 != before.at else None
+        return step.state.epoch if step.state.at == 3 != before.at else None
 
     def update(self, ghost: Any, label: int) -> Any:
-        rounds = (*ghost, label)
-        return FORBID if len(rounds) > 2 else rounds if self.keeps_order else tuple(sorted(rounds))
+        epochs = (*ghost, label)
+        return FORBID if len(epochs) > 2 else epochs if self.keeps_order else tuple(sorted(epochs))
 
 
-KEYS = [lambda _, state: state, lambda _, state: (state.round, state.at), lambda _, state: state.at % 2]
+KEYS = [lambda _, state: state, lambda _, state: (state.epoch, state.at), lambda _, state: state.at % 2]
 
 
 @st.composite
@@ -129,7 +129,7 @@ def systems(draw: st.DrawFn) -> System:
         constraint=TwoArrivals(flaw == "ordered history") if has_history else None,
         permute=draw(st.sampled_from((permute, permute, None))),
         abstraction_key=draw(st.sampled_from(KEYS)),
-        clock=Clock(lambda state: state.round, draw(st.sampled_from((voting, voting, None)))),
+        clock=Clock(lambda state: state.epoch, draw(st.sampled_from((voting, voting, None)))),
         repeats_calls=False,
     )
 
@@ -201,7 +201,7 @@ def test_every_election_belongs_to_a_case(votes: list[int | None], quorum: int |
 
 @dataclass(frozen=True)
 class Scripted:
-    """`rules` maps (at, input or message) to (round, at, message for the others). It votes for each sender."""
+    """`rules` maps (at, input or message) to (epoch, at, message for the others). It votes for each sender."""
 
     rules: dict[tuple[int, str], tuple[int, int, str | None]]
     processes: int
@@ -222,14 +222,14 @@ class Scripted:
 
 
 def scripted(rules: Any, processes: int = 2, voting: Voting | None = None, **options: Any) -> System:
-    clock = Clock(lambda state: state.round, voting)
+    clock = Clock(lambda state: state.epoch, voting)
     members = [Scripted(rules, processes)] * processes
     return System(members, permute=permute, abstraction_key=lambda _, state: state.at, clock=clock, **options)
 
 
 BROKEN_CONDITIONS = {
-    "may return from round 1": scripted({(0, "timeout"): (1, 1, None), (1, "timeout"): (0, 2, None)}),
-    "stays in an earlier round": scripted({(0, "timeout"): (1, 1, "a"), (0, "a"): (0, 2, None)}),
+    "may return from epoch 1": scripted({(0, "timeout"): (1, 1, None), (1, "timeout"): (0, 2, None)}),
+    "stays in an earlier epoch": scripted({(0, "timeout"): (1, 1, "a"), (0, "a"): (0, 2, None)}),
     "may change its vote": scripted(
         {(0, "timeout"): (1, 1, "a"), (1, "a"): (1, 2, None)}, voting=Voting(lambda state: state.vote, lambda _: False)
     ),
@@ -239,7 +239,7 @@ BROKEN_CONDITIONS = {
     "names of the processes": scripted(
         {(0, "timeout"): (1, 1, None)}, voting=Voting(lambda _: None, lambda state: state.pid == 1)
     ),
-    "start in different rounds": replace(
+    "start in different epochs": replace(
         scripted({(0, "timeout"): (1, 1, None)}), clock=Clock(lambda state: state.pid)
     ),
 }
@@ -248,21 +248,21 @@ BROKEN_CONDITIONS = {
 @pytest.mark.parametrize("reason", BROKEN_CONDITIONS)
 def test_a_false_side_condition_is_reported_and_another_search_decides(reason: str) -> None:
     result = check(BROKEN_CONDITIONS[reason], [])
-    assert (result.verdict, result.mode, result.by_rounds) == ("holds", "reference", False)
+    assert (result.verdict, result.mode, result.by_epochs) == ("holds", "reference", False)
     assert reason in " ".join(describe(result).split())
 
 
 def test_every_stale_message_is_delivered_and_not_only_the_first_of_its_type() -> None:
     rules = {(0, "timeout"): (1, 1, "a"), (1, "timeout"): (1, 2, "b"), (0, "request"): (2, 3, None)}
     result = check(scripted(rules | {(3, "b"): (2, 4, None)}), [always("p", lambda state: state.at != 4)])
-    assert (result.by_rounds, result.counterexample.length) == (True, 4)
+    assert (result.by_epochs, result.counterexample.length) == (True, 4)
 
 
-def test_a_step_into_a_later_round_is_kept_for_every_sender() -> None:
+def test_a_step_into_a_later_epoch_is_kept_for_every_sender() -> None:
     system = scripted({(0, "timeout"): (1, 1, "a"), (0, "a"): (2, 2, None)}, processes=3)
     invariant = always("p", lambda states, _: [(s.at, s.vote) for s in states] != [(1, 0), (2, 0), (2, 0)], "cluster")
     result = check(system, [invariant])
-    assert (result.verdict, result.by_rounds) == ("violated", True)
+    assert (result.verdict, result.by_epochs) == ("violated", True)
 
 
 TWO_STALE = {(0, "timeout"): (1, 1, "a"), (1, "timeout"): (1, 2, "b"), (0, "request"): (2, 3, None)}
@@ -293,7 +293,7 @@ def test_an_error_during_the_walks_also_leads_to_the_fallback() -> None:
 
 
 @pytest.mark.thorough
-def test_rounds_are_limited() -> None:
+def test_epochs_are_limited() -> None:
     system = scripted({(at, "timeout"): (at + 1, at + 1, None) for at in range(150)}, processes=1)
     assert "without end" in check(system, []).clock_failure
     assert check(system, [], max_depth=3).verdict == "inconclusive"
@@ -301,7 +301,7 @@ def test_rounds_are_limited() -> None:
 
 def check_paxos(**options: Any) -> Result:
     result = check(paxos_ballots.paxos(servers=3, **options), paxos_ballots.PROPERTIES)
-    assert result.by_rounds
+    assert result.by_epochs
     return result
 
 
