@@ -23,7 +23,7 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
 
 EVENT_NUMBER_OFFSET = 1_000_000
-"""A recovery names its writes and reads after its event numbers. These names must differ from all recorded ones."""
+"""A liveness test names its writes and reads after its event numbers. The names must differ from all recorded ones."""
 
 MAX_BATCH_RUNS = 32
 
@@ -51,9 +51,10 @@ class RecordedRun(msgspec.Struct):
         return self.requests.count(b"\n")
 
     def schedule(self) -> Schedule:
-        """Return the run's events, followed by a recovery without the servers that are down at its end.
+        """Return the run's events, followed by a liveness test without the servers that are down at its end.
 
-        A recorded recovery is only a list of events, which cannot notice that a mutant needs more rounds or stalls.
+        A recorded liveness test is only a list of events, which cannot notice that a mutant needs more rounds or
+        stalls.
         """
         begin = msgspec.json.decode(self.requests.partition(b"\n")[0])
         events = msgspec.msgpack.decode(self.events, type=tuple[ClusterEvent, ...])

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from raftproof.common.errors import FormatError
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.trace.api import judge_trace
@@ -29,7 +29,7 @@ EVERY = 1 if THOROUGH else 8
 
 def raftproof_trace(servers: int) -> bytes:
     run = random_run(ReferenceAdapter(), ClusterSetup(seed=3).resized(servers), 40)
-    recover(run)
+    run_liveness_test(run)
     return msgspec.json.Encoder().encode_lines([run.header, *run.steps])
 
 

@@ -168,7 +168,7 @@ class Diagram:
     def _kept_down(self, row: int) -> list[int]:
         """Return the lanes that a recovery keeps down in a row."""
         narration = self._narration
-        has_begun = narration.recovery_start is not None and row > narration.recovery_start
+        has_begun = narration.liveness_test_start is not None and row > narration.liveness_test_start
         return [lane for lane, name in enumerate(narration.lanes) if has_begun and name in narration.stay_down]
 
     def _lane(self, lane: int, state: ShownState) -> str:

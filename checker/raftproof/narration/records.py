@@ -140,7 +140,7 @@ class Narration(Struct):
         properties: The description of each property that was checked in every step, by its name.
         violated: A property that the whole behaviour violates, and no single step.
         stay_down: The servers that take no part in the recovery at the end, even if no step crashes them.
-        recovery_start: The number of steps before that recovery. The messages that are then in flight are lost.
+        liveness_test_start: The number of steps before that recovery. The messages that are then in flight are lost.
     """
 
     title: str
@@ -157,7 +157,7 @@ class Narration(Struct):
     violated: str = ""
     stuck_run: list[str] = field(default_factory=list)
     stay_down: list[str] = field(default_factory=list)
-    recovery_start: int | None = None
+    liveness_test_start: int | None = None
 
     @property
     def has_variables(self) -> bool:

@@ -17,7 +17,7 @@ from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
-from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, recover
+from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, EventKind
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events, similar_message
 from raftproof.judging.adapter.reproductions.saved_schedules import NEEDED_FIELDS
@@ -63,7 +63,9 @@ class RandomSchedule:
         with suppress(*END_OF_RUN):
             down = TapeInterpreter(cluster).play(tape)
             if down is not None and cluster.violation is None:
-                return FinishedRun(cluster, recover(cluster, down, tests_leader=rng.chance(LEADER_TEST_CHANCE)))
+                return FinishedRun(
+                    cluster, run_liveness_test(cluster, down, tests_leader=rng.chance(LEADER_TEST_CHANCE))
+                )
         return FinishedRun(cluster)
 
 
@@ -167,8 +169,8 @@ def script(
         try:
             if down is not None:
                 raise UsageError('expected no event after "recover"')
-            if recovery := re.fullmatch("recover(?: without (.+))?", line):
-                down = tuple((recovery[1] or "").split())
+            if ending := re.fullmatch("recover(?: without (.+))?", line):
+                down = tuple((ending[1] or "").split())
                 require_servers(down, setup)
             else:
                 events.append(parse_event(number, line, setup))

@@ -17,7 +17,7 @@ var (
 
 // No step depends on these fields. The inputs that read electionTick set it first.
 // The rest are constants and scratch space.
-var leftOut = []string{
+var ignoredFields = []string{
 	"raft.tickCount", "raft.electionTick", "raft.randomizedElectionTimeout", "raft.handlers", "raft.matched",
 	"raft.rl", "inMemory.rl", "inMemory.shrunk",
 }
@@ -33,7 +33,7 @@ func main() {
 	if *observers {
 		can = append(can, "learners")
 	}
-	kit.Serve(kit.Library[pb.Message]{Name: "dragonboat v3.3.8", New: newServer, Can: can, LeftOut: leftOut})
+	kit.Serve(kit.Library[pb.Message]{Name: "dragonboat v3.3.8", New: newServer, Can: can, IgnoredFields: ignoredFields})
 }
 
 func must(err error) {

@@ -16,7 +16,7 @@ import (
 
 // No step of an exploration depends on these fields: followers are not ticked there, and electionElapsed is set before
 // it is read. The configuration never changes.
-var leftOut = []string{
+var ignoredFields = []string{
 	"raft.logger", "raftLog.logger", "unstable.logger", "MemoryStorage.callStats",
 	"raft.randomizedElectionTimeout", "raft.electionElapsed", "server.config", "adapter.workarounds",
 	"raft.tick", // a method of the raft itself
@@ -25,7 +25,7 @@ var leftOut = []string{
 // workarounds are ways in which an application can avoid the library's known bugs.
 type workarounds struct{ holdsVoteRequests, refusesEarlyReads, dropsRepeatedReads, refusesDemotions bool }
 
-func library(config raft.Config, chosen workarounds, injected fault, moreLeftOut []string) kit.Library[raftMessage] {
+func library(config raft.Config, chosen workarounds, injected fault, moreIgnoredFields []string) kit.Library[raftMessage] {
 	can := []string{
 		"run", "applied", "pre_vote", "batch", "change", "change_voters", "learners", "compact", "read", "transfer",
 		"apply", "tick",
@@ -41,8 +41,8 @@ func library(config raft.Config, chosen workarounds, injected fault, moreLeftOut
 	}
 	return kit.Library[raftMessage]{
 		Name: nameOf(config, chosen), Can: can, Options: options, Clock: &clock,
-		LeftOut: slices.Concat(leftOut, moreLeftOut),
-		Essence: map[string]func(reflect.Value) any{"Inflights": usedInflights},
+		IgnoredFields: slices.Concat(ignoredFields, moreIgnoredFields),
+		Essence:       map[string]func(reflect.Value) any{"Inflights": usedInflights},
 		New: func(host *kit.Host[raftMessage]) kit.Server[raftMessage] {
 			s := &server{id: host.ID, config: configFor(host, config), fault: injected, disk: newDisk(host.FirstMembers)}
 			return &adapter{server: s, workarounds: chosen, host: host}

@@ -29,7 +29,7 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     private static final List<String> CAN =
             List.of("run", "applied", "change", "learners", "compact", "read", "lease_free_reads");
     /** Constants, and the sources of time and of timeouts. For the stored times, see `hashed`. */
-    private static final List<String> LEFT_OUT = List.of(
+    private static final List<String> IGNORED_FIELDS = List.of(
             "Adapter.now", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock", "RaftNodeImpl.config",
             "RaftNodeImpl.raftNodeReportListener", "RaftNodeImpl.terminalReport");
 
@@ -52,7 +52,7 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
                 if (line instanceof Throwable failure) logged = failure;
             }
         });
-        new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, LEFT_OUT, Adapter::new))
+        new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, IGNORED_FIELDS, Adapter::new))
                 .serve();
     }
 

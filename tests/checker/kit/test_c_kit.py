@@ -19,7 +19,7 @@ from tests.support.toolchains import adapter, building
 
 Json = dict[str, Any]
 
-PROBE = ROOT / "tests/data/c_kit/probe.c"
+STUB = ROOT / "tests/data/c_kit/stub.c"
 BEGIN: Json = {"do": "begin", "servers": ["1", "2", "3"], "spares": ["4"], "seed": 1}
 RESTART = {"do": "restart"}
 DISTURBANCES = ["timeout", "change"] * 3 + ["change_voters", "heartbeat", "compact", "transfer", "crash"]
@@ -54,21 +54,21 @@ def running(path: str | Path) -> Iterator[Program]:
     assert process.returncode == 0
 
 
-def build_probe(directory: Path, name: str, *flags: str) -> Path:
-    shutil.copyfile(PROBE, directory / name)
+def build_stub(directory: Path, name: str, *flags: str) -> Path:
+    shutil.copyfile(STUB, directory / name)
     with pytest.MonkeyPatch.context() as patch, building():
         patch.setattr(toolchains, "BUILD", directory / "build")
         return toolchains.c_program(directory, ("-Wall", "-Wextra", "-Werror", *flags))
 
 
 @pytest.fixture(scope="module")
-def probe_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build_probe(tmp_path_factory.mktemp("probe"), "probe.c", "-std=c11", "-pedantic", "-O0")
+def stub_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return build_stub(tmp_path_factory.mktemp("stub"), "stub.c", "-std=c11", "-pedantic", "-O0")
 
 
 @pytest.fixture
-def probe(probe_path: Path) -> Iterator[Program]:
-    with running(probe_path) as program:
+def stub(stub_path: Path) -> Iterator[Program]:
+    with running(stub_path) as program:
         yield program
 
 
@@ -100,24 +100,24 @@ def lines_of(*requests: Json) -> str:
         ("fail", 'cannot "go" on, 7'),
     ],
 )
-def test_a_failure_is_an_error_and_loses_nothing(probe: Program, value: str, error: str) -> None:
-    [sent] = probe.step("propose", server="1", value="a")["sends"]
-    [before] = probe.run(proposal("b"))
+def test_a_failure_is_an_error_and_loses_nothing(stub: Program, value: str, error: str) -> None:
+    [sent] = stub.step("propose", server="1", value="a")["sends"]
+    [before] = stub.run(proposal("b"))
 
-    assert error in probe.ask("propose", server="1", value=value)["error"]
-    first, failed = probe.run(proposal("b"), proposal(value), proposal("c"))
+    assert error in stub.ask("propose", server="1", value=value)["error"]
+    first, failed = stub.run(proposal("b"), proposal(value), proposal("c"))
     assert first == before
     assert error in failed["error"]
 
-    [delivered] = probe.run({"do": "deliver", "message": before["steps"][0]["sends"][0]["id"]}, server="2")
+    [delivered] = stub.run({"do": "deliver", "message": before["steps"][0]["sends"][0]["id"]}, server="2")
     assert delivered["steps"][0]["log"]["entries"] == [{"term": 1, "data": "b"}]
-    assert probe.step("deliver", message=sent["id"])["log"]["entries"] == [{"term": 1, "data": "a"}]
-    assert probe.step("propose", server="1", value="d")["state"]["last"] == 2
+    assert stub.step("deliver", message=sent["id"])["log"]["entries"] == [{"term": 1, "data": "a"}]
+    assert stub.step("propose", server="1", value="d")["state"]["last"] == 2
 
 
-def test_the_output_of_a_library_goes_to_stderr_and_not_into_later_errors(probe_path: Path) -> None:
+def test_the_output_of_a_library_goes_to_stderr_and_not_into_later_errors(stub_path: Path) -> None:
     requests = lines_of(BEGIN, *(proposal(value) | {"server": "1"} for value in ("print", "exit", "a")))
-    done = subprocess.run([probe_path], input=requests, capture_output=True, text=True, check=True)
+    done = subprocess.run([stub_path], input=requests, capture_output=True, text=True, check=True)
     _, printed, failed, later = map(json.loads, done.stdout.splitlines())
     assert printed["steps"]
     assert failed == {"error": "exit code 3"}
@@ -126,20 +126,20 @@ def test_the_output_of_a_library_goes_to_stderr_and_not_into_later_errors(probe_
 
 
 @pytest.mark.parametrize("line", ["", "[", '{"do"', '{"do": "run", "server": "99"}', '{"do": "deliver", "message": 5}'])
-def test_an_invalid_request_is_an_error(probe_path: Path, line: str) -> None:
+def test_an_invalid_request_is_an_error(stub_path: Path, line: str) -> None:
     requests = lines_of(BEGIN) + line + "\n"
-    done = subprocess.run([probe_path], input=requests, capture_output=True, text=True, check=True)
+    done = subprocess.run([stub_path], input=requests, capture_output=True, text=True, check=True)
     assert json.loads(done.stdout.splitlines()[1])["error"].startswith("kit: ")
 
 
-def test_leaks_of_a_library_are_bounded(probe_path: Path) -> None:
+def test_leaks_of_a_library_are_bounded(stub_path: Path) -> None:
     def limit_heap() -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (100 << 20, 100 << 20))
 
     leak_1_mib = {"do": "run", "server": "1", "history": [RESTART], "inputs": [proposal("leak")]}
     requests = lines_of(BEGIN, *[leak_1_mib] * 200)
     done = subprocess.run(
-        [probe_path], input=requests, capture_output=True, text=True, check=True, preexec_fn=limit_heap
+        [stub_path], input=requests, capture_output=True, text=True, check=True, preexec_fn=limit_heap
     )
     responses = done.stdout.splitlines()[1:]
     assert responses == [responses[0]] * 200
@@ -148,7 +148,7 @@ def test_leaks_of_a_library_are_bounded(probe_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_an_adapter_in_cpp(tmp_path: Path) -> None:
-    with running(build_probe(tmp_path, "probe.cpp", "-std=c++17")) as program:
+    with running(build_stub(tmp_path, "stub.cpp", "-std=c++17")) as program:
         assert "thrown" in program.run(proposal("throw"))[0]["error"]
         assert program.step("propose", server="1", value="a")
 
@@ -158,52 +158,52 @@ def test_the_kit_is_valid_cpp(tmp_path: Path) -> None:
     with building():
         toolchains.require_tools(tmp_path, "c++")
     flags = ["-std=c++11", "-Wall", "-Wextra", "-Werror", "-pedantic", "-I", str(toolchains.C_KIT), "-x", "c++"]
-    subprocess.run(["c++", *flags, PROBE, *toolchains.C_KIT.glob("*.c"), "-o", tmp_path / "probe"], check=True)
-    with running(tmp_path / "probe") as program:
+    subprocess.run(["c++", *flags, STUB, *toolchains.C_KIT.glob("*.c"), "-o", tmp_path / "stub"], check=True)
+    with running(tmp_path / "stub") as program:
         assert "thrown" in program.ask("propose", server="1", value="throw")["error"]
 
 
 # Members and snapshots
 
 
-def test_single_changes_become_whole_configurations(probe: Program) -> None:
+def test_single_changes_become_whole_configurations(stub: Program) -> None:
     for member, to, expected in (
         ("4", "learner", {"voters": ["1", "2", "3"], "learners": ["4"]}),
         ("3", "removed", {"voters": ["1", "2"], "learners": ["4"]}),
         ("4", "voter", {"voters": ["1", "2", "4"]}),
     ):
-        step = probe.step("change", server="1", member=member, to=to)
+        step = stub.step("change", server="1", member=member, to=to)
         [message] = step["sends"]
         assert step["log"]["entries"][0]["configuration"] == expected
         assert message["entries"] == step["log"]["entries"] == step["applied"]["entries"]
-        assert probe.step("deliver", message=message["id"])["log"] == step["log"]
+        assert stub.step("deliver", message=message["id"])["log"] == step["log"]
 
 
-def test_a_snapshot_keeps_the_log_whole(probe: Program) -> None:
-    entries = probe.step("change", server="1", member="3", to="removed")["log"]["entries"]
-    compaction = probe.step("compact", server="1")
+def test_a_snapshot_keeps_the_log_whole(stub: Program) -> None:
+    entries = stub.step("change", server="1", member="3", to="removed")["log"]["entries"]
+    compaction = stub.step("compact", server="1")
     assert "log" not in compaction
     [snapshot] = compaction["sends"]
     assert snapshot["configuration"] == {"voters": ["1", "2"]}
-    installed = probe.step("deliver", message=snapshot["id"])
+    installed = stub.step("deliver", message=snapshot["id"])
     assert installed["log"] == installed["applied"] == {"keep": 0, "entries": entries}
-    probe.ask("crash", server="2")
-    started = probe.step("restart", server="2")
+    stub.ask("crash", server="2")
+    started = stub.step("restart", server="2")
     assert (started.get("log"), started["applied"]) == (None, installed["applied"])
 
 
-def test_a_spare_has_no_timers_until_it_has_joined(probe: Program) -> None:
-    assert probe.ask("timeout", server="4") == {"steps": []}
-    probe.step("change", server="4", member="4", to="learner")
-    assert probe.step("timeout", server="4")["state"]["term"] == 1
+def test_a_spare_has_no_timers_until_it_has_joined(stub: Program) -> None:
+    assert stub.ask("timeout", server="4") == {"steps": []}
+    stub.step("change", server="4", member="4", to="learner")
+    assert stub.step("timeout", server="4")["state"]["term"] == 1
 
 
-def test_a_server_that_has_shut_down_takes_no_steps(probe: Program) -> None:
-    assert probe.step("propose", server="1", value="shut down")
-    assert probe.ask("timeout", server="1") == {"steps": []}
-    probe.ask("crash", server="1")
-    assert probe.step("restart", server="1")["event"] == "start"
-    assert probe.ask("propose", server="1", value="a") == {"steps": []}
+def test_a_server_that_has_shut_down_takes_no_steps(stub: Program) -> None:
+    assert stub.step("propose", server="1", value="shut down")
+    assert stub.ask("timeout", server="1") == {"steps": []}
+    stub.ask("crash", server="1")
+    assert stub.step("restart", server="1")["event"] == "start"
+    assert stub.ask("propose", server="1", value="a") == {"steps": []}
 
 
 # The template
@@ -239,7 +239,7 @@ def test_a_crash_within_a_step(template: Program) -> None:
 
 
 class RandomCluster:
-    """Random faults and membership changes, and then a recovery without some servers."""
+    """Random faults and membership changes, and then a liveness test without some servers."""
 
     def __init__(self, program: Program, seed: int) -> None:
         self.program = program

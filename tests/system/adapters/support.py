@@ -53,7 +53,7 @@ class FixedMembers(AdapterProcess):
 def sampled(
     command: Sequence[str] | Adapter, servers: int = 3, effort: float = 0.005, **options: Any
 ) -> AdapterJudgement:
-    """Judge random runs of one cluster size, and their recoveries."""
+    """Judge random runs of one cluster size, and their liveness tests."""
     return judge_adapter(command, only=["random"], servers=servers, effort=effort, workers=1, **options)
 
 

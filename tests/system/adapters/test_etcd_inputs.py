@@ -9,7 +9,7 @@ from examples.libraries.catalogue import describe
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from tests.support.toolchains import adapter
@@ -88,7 +88,7 @@ def test_a_cluster_with_all_options_recovers(library: AdapterProcess, lagging_ap
     cluster.replicate("1", "12", "a")
     cluster.ask("compact", "1")
     cluster.reboot("2")
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert conforms(cluster)
 
 

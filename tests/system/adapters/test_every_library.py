@@ -9,7 +9,7 @@ from examples.libraries.catalogue import describe, library_names
 from examples.libraries.cli import main
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.capabilities import capabilities_of
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import single_entries
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
@@ -33,7 +33,7 @@ FIGURE_8 = {
 
 
 def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
-    """Run the script alone. The judge would add recoveries and splits, which find other bugs."""
+    """Run the script alone. The judge would add liveness tests and splits, which find other bugs."""
     try:
         figure_8(cluster)
     except InconclusiveError as error:
@@ -63,7 +63,7 @@ def test_a_leader_with_check_quorum_gives_up_a_transfer_to_a_server_that_is_down
         cluster.elect("1", "123")
         cluster.replicate("1", "123")
         cluster.ask("transfer", "1", member="2")
-        assert recover(cluster, down=["2"]) is None
+        assert run_liveness_test(cluster, down=["2"]) is None
         assert cluster.violation is None
 
 

@@ -90,7 +90,7 @@ def test_raft_rs_panics_at_an_election_timeout_while_it_writes_a_snapshot(is_pen
 @pytest.mark.parametrize(("library", "options"), [("etcd_raft", ETCD), ("raft_rs", RAFT_RS)])
 def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, ...]) -> None:
     command = adapter(library, *options)
-    # The effort limits only the probes, which this test does not need.
+    # The effort limits only the short scripts, which this test does not need.
     judgement = judge_adapter(command, only=["scripts"], effort=0.001, allow=KNOWN_NEGLECTS[library], workers=1)
     [finding] = (finding for finding in judgement.findings if finding.requirement != "campaign-before-the-write")
     assert finding.requirement == "Log Matching"

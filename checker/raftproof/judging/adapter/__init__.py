@@ -5,7 +5,7 @@ From the outside in:
 - `api` and `verdict`: the entry point and the result type. The `suite` divides one budget among all test methods.
 - `self_check` tests the adapter, whose `capabilities` list the supported features. `schedules` and `tapes` choose
   events.
-- `duties` checks in each step what a server must do, and `recovery` whether the whole cluster makes progress.
+- `duties` checks in each step what a server must do, and `liveness test` whether the whole cluster makes progress.
 - `reproductions` explains failed runs, using `replay` and `shrinking`. `descriptions` describes events for reports.
 - `coverage` finds the inputs that were never sent, and the library's code that never ran.
 - `cluster` is the only driver: it sends each event to the adapter, and each step of the response to the oracle.

@@ -247,7 +247,7 @@ def replay_schedule(
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
         judgement = replace(judgement, open_conditions=(reason,))
     elif saved.down is not None and run.cluster.violation and not run.stall and judgement.verdict == "accept":
-        judgement = replace(judgement, open_conditions=("a known finding has ended the recovery early",))
+        judgement = replace(judgement, open_conditions=("a known finding has ended the liveness test early",))
     elif (reason := run.cluster.abandoned_because) and judgement.verdict == "accept":
         judgement = replace(judgement, open_conditions=(f"the replay could not be finished: {reason}",))
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)

@@ -30,9 +30,9 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
     can = cluster.can
     if "change" not in can:
         with suppress(AdapterError):  # it may know nothing of spares
-            trial = AdapterCluster(adapter, setup.resized(len(setup.members), 1), "nothing")
+            with_spare = AdapterCluster(adapter, setup.resized(len(setup.members), 1), "nothing")
             # If the library fails here, it has the request, and the suite must report the failure.
-            if trial.execute_at("change", trial.servers[0], member=trial.servers[-1], to="voter"):
+            if with_spare.execute_at("change", with_spare.servers[0], member=with_spare.servers[-1], to="voter"):
                 can |= {"change"}
     network, durability = cluster.validator.assumptions
     durability = DURABILITY[True] if "pending_writes" in can else durability

@@ -44,7 +44,7 @@ class ReferenceServer(Server):
     can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
     declared_clock = CLOCK
     timers_class = ReferenceTimers
-    left_out = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
+    ignored_fields = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
 
     def __init__(self, variant: type[Raft], host: Host) -> None:
         super().__init__(host)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Checks
-from raftproof.judging.adapter.liveness import FULL_PATIENCE, Stall, recover
+from raftproof.judging.adapter.liveness import FULL_PATIENCE, Stall, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import Message
@@ -17,7 +17,7 @@ END_OF_RUN = (AdapterError, InconclusiveError)
 
 
 class Schedule(NamedTuple):
-    """The events of a run. Unless `down` is None, a recovery test follows in which the servers in `down` stay down."""
+    """The events of a run. Unless `down` is None, a liveness test follows in which the servers in `down` stay down."""
 
     setup: ClusterSetup
     events: tuple[ClusterEvent, ...]
@@ -54,7 +54,7 @@ def replay(
         for _ in replayed_events(cluster, schedule.events):
             pass
         if schedule.down is not None:
-            stall = recover(cluster, schedule.down, patience, tests_leader=tests_leader)
+            stall = run_liveness_test(cluster, schedule.down, patience, tests_leader=tests_leader)
     return FinishedRun(cluster, stall)
 
 

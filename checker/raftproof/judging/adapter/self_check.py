@@ -12,7 +12,7 @@ from typing import Any, Literal, NamedTuple
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.descriptions import describe_event, describe_result
-from raftproof.judging.adapter.liveness import Stall, recover
+from raftproof.judging.adapter.liveness import Stall, run_liveness_test
 from raftproof.judging.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -32,7 +32,7 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
 from raftproof.oracle.steps import AppendEntries, Message, PreVote, RequestVote, TraceStep
 
-ELECTION_ROUNDS = 5
+ELECTION_ATTEMPTS = 5
 HEARTBEAT_ROUNDS = 3
 
 
@@ -73,8 +73,8 @@ class CheckedCluster(AdapterCluster):
         self.execute_at(do, server, crash_after=crash_after)
         return self.steps[before:]
 
-    def expect_recovery(self, otherwise: str) -> None:
-        self.stall = recover(self, tests_leader=False)
+    def expect_progress(self, otherwise: str) -> None:
+        self.stall = run_liveness_test(self, tests_leader=False)
         expect(self.violation is None, f"{otherwise}: {self.violation and self.violation.reason}")
 
 
@@ -114,7 +114,7 @@ class QuestionScripts:
 
     def committed(self, setup: ClusterSetup | None = None) -> CheckedCluster:
         cluster = self.begin(setup)
-        cluster.expect_recovery("from the start")
+        cluster.expect_progress("from the start")
         expect(cluster.running_leaders(), "there is no leader")
         return cluster
 
@@ -174,7 +174,7 @@ class QuestionScripts:
         cluster.steps_of("heartbeat", leader)
         expect(leader in cluster.running_leaders(), "a heartbeat timeout ends the leadership")
         expect(not vote_requests(cluster.steps_of("heartbeat", follower)), "a heartbeat timeout starts an election")
-        for _ in range(ELECTION_ROUNDS):
+        for _ in range(ELECTION_ATTEMPTS):
             receivers = [message.to for message in vote_requests(cluster.steps_of("timeout", follower))]
             is_one_election = cluster.states[follower].term <= term + 1 and len(set(receivers)) == len(receivers)
             expect(is_one_election, "one election timeout starts two elections")
@@ -189,7 +189,7 @@ class QuestionScripts:
         cluster, leader, followers = self.working()
         proposal(cluster, leader)
         expect(replaces_leader(cluster, leader, followers), "this question needs a leader change", InconclusiveError)
-        cluster.expect_recovery("after a leader change")
+        cluster.expect_progress("after a leader change")
 
     def wrong_role(self) -> None:
         cluster, leader, followers = self.working()
@@ -221,7 +221,7 @@ class QuestionScripts:
         cluster, _, followers = self.working()
         for server in followers:  # the validator knows their votes and acknowledgements
             reboot(cluster, server)
-        cluster.expect_recovery("after the restart of the followers")
+        cluster.expect_progress("after the restart of the followers")
 
     def unsynced(self) -> None:
         for effects in range(CRASH_POINTS):
@@ -245,7 +245,7 @@ class QuestionScripts:
             is_written = any(step.pending or step.disk for step in steps)
             expect(is_written, '1 begins a term, but reports no "pending" write and no "disk"')
         cluster.stalled.clear()
-        cluster.expect_recovery("with pending writes")
+        cluster.expect_progress("with pending writes")
         expect(any(step.disk for step in cluster.steps), 'writes have completed, but no step reports its "disk"')
         cluster.stalled.update(cluster.servers)
         cluster.steps_of("propose", cluster.running_leaders()[0])
@@ -261,7 +261,7 @@ class QuestionScripts:
         expect("tick" in self.begin().can, 'the adapter does not declare "tick"', NotApplicableError)
         self.working()
         cluster = self.begin(self.setup._replace(options=ClusterOptions(ticks=True)))
-        cluster.expect_recovery("with ticks")
+        cluster.expect_progress("with ticks")
         return cluster
 
     def clock(self) -> None:
@@ -297,7 +297,7 @@ class QuestionScripts:
         expect("apply" in self.begin().can, 'the adapter does not declare "apply"', NotApplicableError)
         self.working()
         cluster = self.begin(self.setup._replace(options=ClusterOptions(lagging_apply=True)))
-        cluster.expect_recovery('with "lagging_apply"')
+        cluster.expect_progress('with "lagging_apply"')
         leader = cluster.running_leaders()[0]
         complete(deliver_until_quiet(cluster, cluster.servers))
         cluster.lagging.update(cluster.servers)
@@ -312,7 +312,7 @@ class QuestionScripts:
         expect(self.has_spares, "the members are fixed", NotApplicableError)
         cluster = self.begin(self.setup.resized(len(self.setup.members), 1))
         spare = cluster.servers[-1]
-        for _ in range(ELECTION_ROUNDS):
+        for _ in range(ELECTION_ATTEMPTS):
             steps = cluster.steps_of("timeout", spare)
             is_passive = cluster.states[spare].role == "follower" and not vote_requests(steps)
             expect(is_passive, f"server {spare} campaigns, although it has never been a member")
@@ -383,7 +383,7 @@ def proposal(cluster: CheckedCluster, leader: str) -> ProposedEntry:
 
 
 def replaces_leader(cluster: CheckedCluster, leader: str, followers: list[str]) -> bool:
-    for server in followers * ELECTION_ROUNDS:
+    for server in followers * ELECTION_ATTEMPTS:
         cluster.steps_of("timeout", server)
         complete(deliver_until_quiet(cluster, followers))
         if cluster.running_leaders()[0] != leader:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from raftproof.common.verdict import report_module
 from raftproof.common.wording import counted, listed
-from raftproof.judging.adapter import liveness as recovery
+from raftproof.judging.adapter import liveness
 from raftproof.judging.adapter.baseline.comparison import CheckedEntry
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.capabilities import Capabilities
@@ -20,7 +20,7 @@ from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
 from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
-from raftproof.judging.adapter.suite.batch_kinds import ProbePart, ScriptPart, SuitePart, TapePart
+from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, TapePart
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.judging.adapter.suite.saved_findings import EarlierFinding
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
@@ -55,14 +55,14 @@ class SampledPart(NamedTuple):
 
     name: str
     runs: int
-    recoveries: int
+    liveness_tests: int
     requests: int
 
 
 class KitSearch(NamedTuple):
     """Counts for the tapes (random schedules) that the adapter ran by itself, checked only by its own monitors.
 
-    `suspicions` counts the tapes in which the monitors noticed more than a slow recovery. Of those, the oracle
+    `suspicions` counts the tapes in which the monitors noticed more than a slow liveness test. Of those, the oracle
     `confirmed` some as violations and `dismissed` others. The `unjudged` tapes resembled a confirmed one, or
     came after the library was rejected.
     """
@@ -91,7 +91,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         played: The tapes that the adapter has played in its own process, in addition to `sampled`.
         corpus: The tapes that have reached rare states. Pass it to the next run, which continues from them.
         restored_features: The number of abstract states in the saved corpus that this run started from.
-        sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and recovery tests.
+        sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and liveness tests.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved run or only ran the self-check.
@@ -289,7 +289,7 @@ def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
         if result.runs:
             parts.setdefault(str(result.part), []).append(result)
     return tuple(
-        SampledPart(name, sum(r.runs for r in own), sum(r.recoveries for r in own), sum(r.requests for r in own))
+        SampledPart(name, sum(r.runs for r in own), sum(r.liveness_tests for r in own), sum(r.requests for r in own))
         for name, own in parts.items()
     )
 
@@ -343,7 +343,7 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     tapes = [result for result in suite.results if isinstance(result.part, TapePart)]
     refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
     if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):
-        yield f"random tapes: {refusals[0]}"
+        yield f"random runs: {refusals[0]}"
     is_tested = any(result.runs and not result.skip_reason for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next(
@@ -385,11 +385,11 @@ def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
 def method_of(part: SuitePart) -> Method | None:
     if isinstance(part, TapePart):
         return "ticks" if part.setup.options.ticks else "random"
-    return "scripts" if isinstance(part, ScriptPart | ProbePart) else None
+    return "scripts" if isinstance(part, ScriptPart | ShortScriptsPart) else None
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
-    for do in recovery.NEEDED_REQUESTS:
+    for do in liveness.NEEDED_REQUESTS:
         if do in unsupported:
             yield f"the adapter does not support {do}, which every cluster needs"
 

@@ -252,10 +252,10 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     """Summarize each of the `coverage_sections` in a sentence, so that an accepted run fits on one screen."""
     if parts := judgement.sampled:
         runs = counted(sum(part.runs for part in parts), "run")
-        recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
+        liveness_tests = counted(sum(part.liveness_tests for part in parts), "liveness test")
         sizes = describe_cluster_sizes(judgement)
         requests = counted(sum(part.requests for part in parts), "request")
-        yield f"Sampled: {runs} with {sizes}, plus {recoveries}. In total, the adapter received {requests}."
+        yield f"Sampled: {runs} with {sizes}, plus {liveness_tests}. In total, the adapter received {requests}."
     if judgement.played.tapes:
         yield f"Played: {kit_search_text(judgement.played)}"
     if judgement.restored_features:
@@ -289,9 +289,9 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if judgement.sampled:
         facts = [
             ReportRow(
-                name, f"{counted(runs, 'run')}, {counted(recoveries, 'recovery', 'recoveries')}, {requests:,} requests"
+                name, f"{counted(runs, 'run')}, {counted(liveness_tests, 'liveness test')}, {requests:,} requests"
             )
-            for name, runs, recoveries, requests in judgement.sampled
+            for name, runs, liveness_tests, requests in judgement.sampled
         ]
         if judgement.played.tapes:
             facts.append(ReportRow("played", kit_search_text(judgement.played)))

@@ -20,7 +20,7 @@ func Serve[M any](library Library[M]) {
 	debug.SetGCPercent(1000)
 	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	os.Stdout = os.Stderr
-	c := cluster[M]{library: library, dumper: newDumper(library.LeftOut, library.Essence)}
+	c := cluster[M]{library: library, dumper: newDumper(library.IgnoredFields, library.Essence)}
 	for in.More() {
 		var r request
 		must(in.Decode(&r))

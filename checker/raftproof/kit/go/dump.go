@@ -14,19 +14,19 @@ import (
 // A dumper writes all that is reachable from a value as JSON, private fields included.
 //
 // Maps are sorted, and nil equals empty. Two pointers to one object look like two equal objects. The variables that a
-// closure has captured cannot be read, so a closure is an error unless its field is left out. Its code counts even then.
+// closure has captured cannot be read, so a closure is an error unless its field is ignored. Its code counts even then.
 type dumper struct {
-	leftOut   []string
-	essence   map[string]func(reflect.Value) any
-	fields    map[reflect.Type][]field
-	enclosing []pointer
-	buffer    []byte
+	ignoredFields []string
+	essence       map[string]func(reflect.Value) any
+	fields        map[reflect.Type][]field
+	enclosing     []pointer
+	buffer        []byte
 }
 
 type field struct {
 	position int
 	label    string
-	onlyCode bool // a function whose captured variables are left out
+	onlyCode bool // a function whose captured variables are ignored
 }
 
 // unreadable is the value of the panic for a state that cannot be hashed. The text names the field.
@@ -34,7 +34,7 @@ type unreadable string
 
 func cannotRead(what, where string) unreadable {
 	field := strings.Trim(where, `":`)
-	return unreadable("cannot read " + what + " in " + field + ": if no step depends on it, add the field to LeftOut")
+	return unreadable("cannot read " + what + " in " + field + ": if no step depends on it, add the field to IgnoredFields")
 }
 
 var closureName = regexp.MustCompile(`\.func\d|-fm$`)
@@ -45,8 +45,8 @@ type pointer struct {
 	to      reflect.Type
 }
 
-func newDumper(leftOut []string, essence map[string]func(reflect.Value) any) *dumper {
-	return &dumper{leftOut: leftOut, essence: essence, fields: map[reflect.Type][]field{}}
+func newDumper(ignoredFields []string, essence map[string]func(reflect.Value) any) *dumper {
+	return &dumper{ignoredFields: ignoredFields, essence: essence, fields: map[reflect.Type][]field{}}
 }
 
 // text returns the dump of a value. It is valid until the next call.
@@ -146,9 +146,9 @@ func (d *dumper) fieldsOf(t reflect.Type) []field {
 			isHost := strings.HasPrefix(f.Type.String(), "*kit.Host[")
 			isCache := isProtobuf && (f.Name == "state" || f.Name == "sizeCache")
 			name := owner + "." + f.Name
-			isLeftOut := slices.Contains(d.leftOut, name)
-			if !isLock && !isHost && !isCache && (!isLeftOut || f.Type.Kind() == reflect.Func) {
-				fields = append(fields, field{i, strconv.Quote(name) + ":", isLeftOut})
+			isIgnored := slices.Contains(d.ignoredFields, name)
+			if !isLock && !isHost && !isCache && (!isIgnored || f.Type.Kind() == reflect.Func) {
+				fields = append(fields, field{i, strconv.Quote(name) + ":", isIgnored})
 			}
 		}
 		d.fields[t] = fields

@@ -28,9 +28,9 @@ type Library[M any] struct {
 	Options map[string][]int
 	// Clock describes the library's timers. The capability "tick" requires it.
 	Clock *Clock
-	// LeftOut lists the fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
+	// IgnoredFields lists the fields that the hash ignores, each as "Type.field": statistics, loggers, random timeouts.
 	// List a field with a closure or a method value if all that it has captured is hashed anyway.
-	LeftOut []string
+	IgnoredFields []string
 	// Essence has, for the name of a struct, what the hash takes in its place: of a ring buffer, the part in use.
 	Essence map[string]func(reflect.Value) any
 	// Network is "duplicating" (the default), "unordered" or "fifo".

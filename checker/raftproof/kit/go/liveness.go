@@ -1,6 +1,6 @@
 package kit
 
-// A short version of raftproof's recovery (raftproof/judging/adapter/liveness). If it stalls, raftproof runs its own.
+// A short version of raftproof's liveness test (raftproof/judging/adapter/liveness). If it stalls, raftproof runs its own.
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ const (
 	outdatedBit      = 12 // in arrivedTypes: a message of an older term
 )
 
-// A recovery delivers all messages between the live servers and fires their timers, until they reach the goals.
-type recovery[M any] struct {
+// A livenessTest delivers all messages between the live servers and fires their timers, until they reach the goals.
+type livenessTest[M any] struct {
 	*player[M]
 	down               set
 	turns              []set // the servers whose election timers fire in the next rounds without a leader
@@ -57,12 +57,12 @@ func (w *world[M]) sortByLogs(servers []int) {
 func (p *player[M]) recover(down set, patience int, played *playedTape) {
 	start := len(p.events)
 	played.RecoveryStart = &start
-	r := recovery[M]{player: p, down: down, period: firstQuietRounds}
+	r := livenessTest[M]{player: p, down: down, period: firstQuietRounds}
 	r.endFaults()
 	if goal := r.pursueGoals(patience); goal != "" {
 		names := p.namesOf(down)
 		played.Down = &names
-		panic(suspicion(fmt.Sprintf("the recovery stalls before the goal %q, with the messages %#x", goal, p.arrivedTypes)))
+		panic(suspicion(fmt.Sprintf("the liveness test stalls before the goal %q, with the messages %#x", goal, p.arrivedTypes)))
 	}
 }
 
@@ -84,7 +84,7 @@ func (w *world[M]) mustRecover(down set) bool {
 	return w.agreed.isQuorum(live) && withoutQuorum&members == 0
 }
 
-func (r *recovery[M]) endFaults() {
+func (r *livenessTest[M]) endFaults() {
 	*r.player = player[M]{world: r.world}
 	r.isRecovering, r.crashCountdown, r.waiting = true, 0, nil
 	for server, n := range r.nodes {
@@ -97,7 +97,7 @@ func (r *recovery[M]) endFaults() {
 }
 
 // pursueGoals returns the goal that is still unmet when the patience ends, or "".
-func (r *recovery[M]) pursueGoals(patience int) (goal string) {
+func (r *livenessTest[M]) pursueGoals(patience int) (goal string) {
 	rounds := baseRounds + roundsPerServer*len(r.nodes) + len(r.committed)
 	if r.hasTicks {
 		rounds += 2 * r.clock.MaxElectionTicks / r.clock.HeartbeatTicks
@@ -127,7 +127,7 @@ func (r *recovery[M]) pursueGoals(patience int) (goal string) {
 	return goal
 }
 
-func (r *recovery[M]) deliverAll() {
+func (r *livenessTest[M]) deliverAll() {
 	r.waiting = slices.DeleteFunc(r.waiting, func(id int) bool { return r.absent.has(r.letters[id].to) })
 	for range 4 {
 		if r.hasPreVote {
@@ -152,7 +152,7 @@ func (w *world[M]) noteContact(l *letter, before *State) {
 	}
 }
 
-func (r *recovery[M]) serversThatHearALeader() (servers set) {
+func (r *livenessTest[M]) serversThatHearALeader() (servers set) {
 	for server, n := range r.nodes {
 		hears := r.heard[server] != 0
 		if r.leads(server) {
@@ -164,7 +164,7 @@ func (r *recovery[M]) serversThatHearALeader() (servers set) {
 }
 
 // passTime lets a heartbeat interval pass or, without a leader, an election timeout.
-func (r *recovery[M]) passTime() {
+func (r *livenessTest[M]) passTime() {
 	r.deliverAll()
 	if r.leads(r.choose(newestLeader)) {
 		r.tick(r.clock.HeartbeatTicks, 0)
@@ -174,7 +174,7 @@ func (r *recovery[M]) passTime() {
 }
 
 // fireTimers runs one round. It returns false if an established leader steps down, which would hide its failure.
-func (r *recovery[M]) fireTimers(isLate bool) bool {
+func (r *livenessTest[M]) fireTimers(isLate bool) bool {
 	changes := r.changes
 	r.deliverAll()
 	timeouts := set(0)
@@ -206,7 +206,7 @@ func (r *recovery[M]) fireTimers(isLate bool) bool {
 }
 
 // nextTurn gives each server a turn, the best log first; then all at once; then each two turns in a row, and so on.
-func (r *recovery[M]) nextTurn() (servers set) {
+func (r *livenessTest[M]) nextTurn() (servers set) {
 	if len(r.turns) == 0 {
 		r.passes++
 		var live []int
@@ -227,7 +227,7 @@ func (r *recovery[M]) nextTurn() (servers set) {
 	return servers
 }
 
-func (r *recovery[M]) fireSlowTimers(server int, isLate bool) bool {
+func (r *livenessTest[M]) fireSlowTimers(server int, isLate bool) bool {
 	n := r.nodes[server]
 	hearsLeader, isEstablished := r.serversThatHearALeader().has(server), r.isEstablished(server)
 	switch {
@@ -249,7 +249,7 @@ func (r *recovery[M]) fireSlowTimers(server int, isLate bool) bool {
 	return true
 }
 
-func (r *recovery[M]) isEstablished(leader int) bool {
+func (r *livenessTest[M]) isEstablished(leader int) bool {
 	n := r.nodes[leader]
 	for server, other := range r.nodes {
 		if r.isActive(server) && other.state.Term > n.state.Term {
@@ -260,7 +260,7 @@ func (r *recovery[M]) isEstablished(leader int) bool {
 }
 
 // unmetGoal returns the first goal that is not reached, and sends the requests of clients that it needs.
-func (r *recovery[M]) unmetGoal() string {
+func (r *livenessTest[M]) unmetGoal() string {
 	leader := r.choose(newestLeader)
 	n := r.nodes[leader]
 	if !r.leads(leader) {
@@ -297,7 +297,7 @@ func (r *recovery[M]) unmetGoal() string {
 }
 
 // unansweredRead reads at the leader and at one more member, which may refuse unless it asks the leader.
-func (r *recovery[M]) unansweredRead(leader int, members set) string {
+func (r *livenessTest[M]) unansweredRead(leader int, members set) string {
 	follower := leader
 	for server := range r.nodes {
 		if members.has(server) && server != leader {

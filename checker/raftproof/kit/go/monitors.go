@@ -35,8 +35,8 @@ type monitors struct {
 	answered     set    // the servers that have answered a read
 	transferTerm uint64 // the last term in which a transfer was requested
 	isRecovering bool
-	heard        [maxServers]set // during a recovery: the leaders that a server has heard, or the followers of a leader
-	arrivedTypes int             // during a recovery: a bit for each type of message
+	heard        [maxServers]set // during a liveness test: the leaders that a server has heard, or the followers of a leader
+	arrivedTypes int             // during a liveness test: a bit for each type of message
 
 	seen      map[uint32]bool
 	sightings [][3]uint32

@@ -84,7 +84,7 @@ type player[M any] struct {
 	cut                       [maxServers]set // the receivers that each sender cannot reach
 	heldTypes                 int
 	stalled, lagging, hearing set
-	absent                    set // the servers that take no part in the recovery
+	absent                    set // the servers that take no part in the liveness test
 }
 
 type playedTape struct {

@@ -22,17 +22,17 @@ final class Cluster {
      * @param network "duplicating", "unordered" or "fifo"
      * @param configurationFrom "applied" or "appended": when a membership change counts
      * @param can "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and optional methods of Server
-     * @param leftOut the fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts
+     * @param ignoredFields the fields that the hash ignores, each as "Class.field": statistics, loggers, random timeouts
      * @param server returns a server with this name and an empty disk
      * @param options see {@link #withOption}
      * @param clock the library's timers, which the capability "tick" requires; otherwise null
      */
     record Library(
-            String name, String network, String configurationFrom, List<String> can, List<String> leftOut,
+            String name, String network, String configurationFrom, List<String> can, List<String> ignoredFields,
             BiFunction<Cluster, String, Server> server, Map<String, long[]> options, Clock clock) {
-        Library(String name, String network, String configurationFrom, List<String> can, List<String> leftOut,
+        Library(String name, String network, String configurationFrom, List<String> can, List<String> ignoredFields,
                 BiFunction<Cluster, String, Server> server) {
-            this(name, network, configurationFrom, can, leftOut, server, Map.of(), null);
+            this(name, network, configurationFrom, can, ignoredFields, server, Map.of(), null);
         }
 
         /** For a library without membership changes, whose network may lose and reorder messages. */
@@ -44,17 +44,17 @@ final class Cluster {
         Library withOption(String option, long... values) {
             var extended = new LinkedHashMap<>(options);
             extended.put(option, values);
-            return new Library(name, network, configurationFrom, can, leftOut, server, extended, clock);
+            return new Library(name, network, configurationFrom, can, ignoredFields, server, extended, clock);
         }
 
         Library withCapability(String capability) {
             var extended = new ArrayList<>(can);
             extended.add(capability);
-            return new Library(name, network, configurationFrom, extended, leftOut, server, options, clock);
+            return new Library(name, network, configurationFrom, extended, ignoredFields, server, options, clock);
         }
 
         Library withClock(Clock timers) {
-            return new Library(name, network, configurationFrom, can, leftOut, server, options, timers);
+            return new Library(name, network, configurationFrom, can, ignoredFields, server, options, timers);
         }
     }
 
@@ -95,7 +95,7 @@ final class Cluster {
     Cluster(Library library) {
         this.library = library;
         can = new LinkedHashSet<>(library.can());
-        dumper = new Dumper(library.leftOut());
+        dumper = new Dumper(library.ignoredFields());
     }
 
     /** Responds to the requests on stdin, until it ends. The library's own output goes to stderr. */

@@ -18,7 +18,7 @@ final class Dumper {
     /** Thrown for a value whose state cannot be read. The text names its field. */
     static final class UnreadableException extends RuntimeException {
         UnreadableException(String what, String field) {
-            super("cannot read " + what + " in " + field + ": if no step depends on it, add the field to leftOut");
+            super("cannot read " + what + " in " + field + ": if no step depends on it, add the field to ignoredFields");
         }
     }
 
@@ -27,15 +27,15 @@ final class Dumper {
     /** An object with more characters is written only once: each task of a library may refer to its whole server. */
     private static final int LARGE = 1000;
 
-    private final List<String> leftOut;
+    private final List<String> ignoredFields;
     private final Map<Class<?>, List<Named>> fields = new HashMap<>();
     private final Map<Object, Integer> enclosing = new IdentityHashMap<>();
     private final Map<Object, UUID> large = new IdentityHashMap<>();
     private final StringBuilder out = new StringBuilder();
     private BiFunction<String, Object, Object> hashed;
 
-    Dumper(List<String> leftOut) {
-        this.leftOut = leftOut;
+    Dumper(List<String> ignoredFields) {
+        this.ignoredFields = ignoredFields;
     }
 
     /** Returns the dump. `hashed` gets the name and the value of each field, and returns the value to write. */
@@ -158,7 +158,7 @@ final class Dumper {
         for (; !isOfTheJdk(type) && type != Server.class && type != Cluster.class; type = type.getSuperclass()) {
             for (var field : type.getDeclaredFields()) {
                 var name = type.getSimpleName() + "." + field.getName();
-                if (Modifier.isStatic(field.getModifiers()) || leftOut.contains(name)) continue;
+                if (Modifier.isStatic(field.getModifiers()) || ignoredFields.contains(name)) continue;
                 field.setAccessible(true);
                 found.add(new Named(name, field));
             }

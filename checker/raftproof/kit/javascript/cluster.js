@@ -117,7 +117,7 @@ class Cluster {
       const result = await this.#ask(member, input).catch(reportLibraryFailure);
       results.push(result);
       if (!result.steps) break;
-      const state = dump(member.server.hashed(), this.#library.leftOut);
+      const state = dump(member.server.hashed(), this.#library.ignoredFields);
       result.hash = createHash("sha256").update(JSON.stringify(state)).digest("base64");
       if (request.dump) result.dump = state;
     }

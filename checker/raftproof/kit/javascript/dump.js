@@ -1,5 +1,5 @@
 // The state of an object, found by reflection. JavaScript hides #private fields and the variables of closures, so each
-// of them is an error, unless the adapter lists it in `leftOut`.
+// of them is an error, unless the adapter lists it in `ignoredFields`.
 "use strict";
 
 const { types } = require("node:util");
@@ -8,7 +8,7 @@ const { Host } = require("./host");
 /** Thrown for a value whose state cannot be read. The text names its field. */
 class UnreadableError extends TypeError {
   constructor(what, field) {
-    super(`cannot read ${what} in ${field}: return its state from hashed() if a step depends on it, and add the field to leftOut`);
+    super(`cannot read ${what} in ${field}: return its state from hashed() if a step depends on it, and add the field to ignoredFields`);
   }
 
   toString() {
@@ -47,8 +47,8 @@ function contentOf(object, classes, field) {
   return null;
 }
 
-/** Return a JSON value that is equal for equal states. `leftOut` contains names such as "Class.field". */
-function dump(value, leftOut = [], field = "the server", enclosing = []) {
+/** Return a JSON value that is equal for equal states. `ignoredFields` contains names such as "Class.field". */
+function dump(value, ignoredFields = [], field = "the server", enclosing = []) {
   if (value === null || ["string", "boolean"].includes(typeof value) || Number.isFinite(value)) return value;
   if (typeof value === "function" && String(value).startsWith("class")) return { class: value.name };
   if (typeof value === "function") throw new UnreadableError("the variables of the function", field);
@@ -61,17 +61,17 @@ function dump(value, leftOut = [], field = "the server", enclosing = []) {
 
   const path = [...enclosing, value];
   const isPlainArray = Array.isArray(value) && Object.keys(value).every((key) => /^\d+$/.test(key));
-  if (isPlainArray) return Array.from(value, (item) => dump(item, leftOut, field, path));
+  if (isPlainArray) return Array.from(value, (item) => dump(item, ignoredFields, field, path));
   const classes = classesOf(value);
   const owner = classes[0]?.name ?? "Object";
-  const isLeftOut = (key) => classes.some(({ name }) => leftOut.includes(`${name}.${String(key)}`));
-  const hidden = classes.flatMap(privateFieldsOf).find((key) => !isLeftOut(key));
+  const isIgnored = (key) => classes.some(({ name }) => ignoredFields.includes(`${name}.${String(key)}`));
+  const hidden = classes.flatMap(privateFieldsOf).find((key) => !isIgnored(key));
   if (hidden) throw new UnreadableError("the private field", `${owner}.${hidden}`);
-  const parts = { [owner]: dump(contentOf(value, classes, field), leftOut, field, path) };
+  const parts = { [owner]: dump(contentOf(value, classes, field), ignoredFields, field, path) };
   for (const key of Reflect.ownKeys(value)) {
     const label = `${owner}.${String(key)}`;
     const isTrace = key === "stack" && value instanceof Error;
-    if (!isLeftOut(key) && !isTrace) parts[label] = dump(value[key], leftOut, label, path);
+    if (!isIgnored(key) && !isTrace) parts[label] = dump(value[key], ignoredFields, label, path);
   }
   return parts;
 }

@@ -25,7 +25,7 @@ const { ObservedVote, Server } = require("./server");
  * @param library.clock the library's timers: `{ heartbeat_ticks, min_election_ticks, max_election_ticks, max_drift }`
  * @param library.timing for an `EventLoopServer`, `{ heartbeat, minElection, maxElection }` in milliseconds. By default,
  *   the kit measures these. If you state them, raftproof also checks that the library keeps to them
- * @param library.leftOut the fields that the hash leaves out, each as "Class.field": loggers, random timeouts
+ * @param library.ignoredFields the fields that the hash ignores, each as "Class.field": loggers, random timeouts
  * @param library.unsupported requests for which the library has no feature, such as "crash", each with the reason
  * @param library.newServer takes a `Host`, and returns a server with an empty disk
  */

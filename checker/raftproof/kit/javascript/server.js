@@ -43,7 +43,7 @@ class Server {
   }
 
   /** Return the objects that the hash covers. Add the state that is hidden in #private fields or closures, and then list
-   * these fields in `library.leftOut`. */
+   * these fields in `library.ignoredFields`. */
   hashed() {
     return this;
   }

@@ -81,7 +81,7 @@ class Cluster:
         server = first.server
         if request.get("spares") and not hasattr(server, "change"):
             return {"unsupported": "no membership changes"}
-        self._dumper = Dumper(server.left_out)
+        self._dumper = Dumper(server.ignored_fields)
         header = {"format": "raftproof/trace/1", "servers": request["servers"], **server.header}
         if request.get("pending_writes") and not hasattr(server, "store"):
             return {"unsupported": "no pending writes"}

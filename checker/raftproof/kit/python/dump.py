@@ -43,14 +43,14 @@ class UnreadableError(TypeError):
 
 
 class Dumper:
-    """Turns objects into JSON values that are equal if the objects are. `left_out` has names like "Class.field".
+    """Turns objects into JSON values that are equal if the objects are. `ignored_fields` has names like "Class.field".
 
     Sets are sorted; dicts keep their order, because a program can see it. Two references to one object look like two
     equal objects. Of a function, its code counts, and the values that it has captured or is bound to.
     """
 
-    def __init__(self, left_out: Collection[str] = ()) -> None:
-        self._left_out = frozenset(left_out)
+    def __init__(self, ignored_fields: Collection[str] = ()) -> None:
+        self._ignored_fields = frozenset(ignored_fields)
         self._enclosing: list[int] = []
         self._field = ""
         self._known: dict[msgspec.Struct, msgspec.Raw] = {}
@@ -61,8 +61,8 @@ class Dumper:
         self._field = name
         return msgspec.json.encode(self._plain(value))
 
-    def is_left_out(self, cls: type, field: str) -> bool:
-        return any(f"{base.__name__}.{field}" in self._left_out for base in cls.__mro__)
+    def is_ignored(self, cls: type, field: str) -> bool:
+        return any(f"{base.__name__}.{field}" in self._ignored_fields for base in cls.__mro__)
 
     def _plain(self, value: Any) -> Any:
         if value is None or type(value) in (bool, int, str):
@@ -101,7 +101,7 @@ class Dumper:
         parts = {owner: self._content(value)}
         outer_field = self._field
         for name, field in fields_of(value).items():
-            if not self.is_left_out(type(value), name):
+            if not self.is_ignored(type(value), name):
                 label = f"{owner}.{name}"
                 self._field = label
                 parts[label] = self._plain(field)
@@ -133,7 +133,7 @@ class Dumper:
 
     def _pickled(self, value: Any) -> Any:
         """Return the state of a native object as `pickle` sees it. That protocol exists to expose the whole state."""
-        advice = "if no step depends on it, add the field to left_out"
+        advice = "if no step depends on it, add the field to ignored_fields"
         try:
             recipe = value.__reduce_ex__(4)
         except Exception as error:  # a class may refuse with any exception

@@ -204,8 +204,8 @@ class Server(ABC):
             - "min_election_ticks" and "max_election_ticks": the range of the election timeout.
             - "max_drift": how much faster one server's clock may run than another's, such as 0.25 for 25%. The
               default is 0.
-        left_out: The fields to ignore when raftproof decides whether it has already explored a server's state, each as
-            "Class.field". Typical examples are statistics, loggers and random timeouts.
+        ignored_fields: The fields to ignore when raftproof decides whether it has already explored a server's state,
+            each as "Class.field". Typical examples are statistics, loggers and random timeouts.
     """
 
     header: ClassVar[Mapping[str, str]] = {}
@@ -213,7 +213,7 @@ class Server(ABC):
     unsupported: ClassVar[Mapping[str, str]] = {}
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
     declared_clock: ClassVar[Mapping[str, float]] = {}
-    left_out: ClassVar[Sequence[str]] = ()
+    ignored_fields: ClassVar[Sequence[str]] = ()
 
     def __init__(self, host: Host) -> None:
         self.host = host

@@ -21,7 +21,7 @@ function statesAfter(page, steps) {
 /** Return whether the recovery of a stalled cluster has begun after some steps. It may have no steps of its own.
  * @param {Page} page @param {NarratedStep[]} steps */
 const isRecovering = (page, steps) =>
-  page.recovery_start !== null && (steps.length > page.recovery_start || steps.length === page.steps.length);
+  page.liveness_test_start !== null && (steps.length > page.liveness_test_start || steps.length === page.steps.length);
 
 /** @param {NarratedStep} step */
 const detailOf = ({ input, changes = [], effects = [] }) => [input, ...changes, ...effects].filter(Boolean).join("; ");
@@ -168,7 +168,7 @@ function messageList(page, steps) {
     ?? page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));
   /** @param {ShownMessage} message */
   const isLost = ({ sent, to }) =>
-    isRecovering(page, steps) && (sent <= (page.recovery_start ?? 0) || page.stay_down.includes(page.lanes[to]));
+    isRecovering(page, steps) && (sent <= (page.liveness_test_start ?? 0) || page.stay_down.includes(page.lanes[to]));
   return [
     messageGroup(page, "messages", "in flight", waiting.filter((message) => !isLost(message))),
     messageGroup(page, "lost-messages", "lost", waiting.filter(isLost)),

@@ -54,7 +54,7 @@ interface Page {
   properties: Record<string, string>;
   violated: string;
   stay_down: string[];
-  recovery_start: number | null;
+  liveness_test_start: number | null;
   drawing: string;
   legend: [meaning: string, markup: string][];
   // On a live page

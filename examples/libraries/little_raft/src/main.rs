@@ -12,7 +12,7 @@ use std::{cell::Cell, mem::take, time::Duration};
 fn main() {
     let library = Library {
         unsupported: vec![("crash", "the library persists nothing")],
-        left_out: vec!["LittleRaft.network", "LittleRaft.machine"], // their queues are empty between steps
+        ignored_fields: vec!["LittleRaft.network", "LittleRaft.machine"], // their queues are empty between steps
         network: "fifo",
         ..Library::new("little_raft 0.2.0", &["run"])
     };

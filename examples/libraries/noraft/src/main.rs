@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 fn main() {
     let library = Library {
-        left_out: vec!["Node.metrics"],
+        ignored_fields: vec!["Node.metrics"],
         configuration_from: "appended",
         ..Library::new("noraft 0.7.1", &["run", "change", "learners", "compact"])
     };

@@ -362,7 +362,7 @@ def test_the_page_of_a_stall_shows_lost_messages_and_servers_that_stay_down(page
     adapter = ReferenceAdapter(IgnoresRejections)
     report = adapter_report(replayed(adapter, after(leave_one_behind, adapter, down="2").schedule))
     save_report(report, tmp_path)
-    start = report.findings[0].main.narration.recovery_start
+    start = report.findings[0].main.narration.liveness_test_start
     page.goto(f"{(tmp_path / 'report.html').as_uri()}#1/{start}")
     expect(page.locator("#messages")).to_contain_text("1 → 3")
     expect(page.locator("#servers .down, #lost-messages")).to_have_count(0)

@@ -8,7 +8,6 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds, safety
 from raftproof.checking.raft.properties import on_request
 from raftproof.judging.adapter import cluster
-from raftproof.judging.adapter.liveness import stall_detection as recovery
 from raftproof.judging.trace import properties as trace_properties
 from raftspec import properties
 from raftspec.proof import RAFT

@@ -181,11 +181,11 @@ def losing_track_after(requests: int) -> Changed:
 UNKNOWN_LOG = ["log-changes-without-entries"]
 
 
-def test_a_replay_whose_recovery_is_abandoned_is_inconclusive() -> None:
+def test_a_replay_whose_liveness_test_is_abandoned_is_inconclusive() -> None:
     saved = leader_of_a_half()
-    only_recovery = msgspec.structs.replace(saved, events=(), down=())
-    assert replay_schedule(losing_track_after(10**6), only_recovery).verdict == "accept"
-    judgement = replay_schedule(losing_track_after(1), only_recovery, allow=UNKNOWN_LOG)
+    only_liveness_test = msgspec.structs.replace(saved, events=(), down=())
+    assert replay_schedule(losing_track_after(10**6), only_liveness_test).verdict == "accept"
+    judgement = replay_schedule(losing_track_after(1), only_liveness_test, allow=UNKNOWN_LOG)
     assert (judgement.verdict, "could not be finished" in judgement.inconclusive_reason) == ("inconclusive", True)
 
 

@@ -130,7 +130,7 @@ def test_a_schedule_of_an_earlier_version_is_still_told() -> None:
     narration = narrate_schedule(saved)
     assert saved.numbered_steps is None
     assert narration.steps[0].text == "starts an election for term 1"
-    assert narration.steps[saved.recovery[1]].heading == "These steps repeat"
+    assert narration.steps[saved.liveness_test_positions[1]].heading == "These steps repeat"
 
 
 class MisnamesAMessage(ReferenceServer):

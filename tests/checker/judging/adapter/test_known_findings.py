@@ -17,7 +17,7 @@ from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOpt
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
-from raftproof.judging.adapter.suite import scheduler as rounds
+from raftproof.judging.adapter.suite import scheduler
 from raftproof.judging.findings.symptoms import without_values
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.documents import junit_report, report_document
@@ -256,21 +256,21 @@ def dropping(types_by_size: dict[int, str]) -> Changed:
     return Changed(change)
 
 
-def only_a_recovery(servers: int, ticks: bool = False) -> Schedule:
+def only_a_liveness_test(servers: int, ticks: bool = False) -> Schedule:
     return Schedule(ClusterSetup(options=ClusterOptions(ticks=ticks)).resized(servers), (), down=())
 
 
 @pytest.mark.parametrize("ticks", [False, True])
 def test_a_known_stall_serves_runs_with_and_without_ticks(ticks: bool, file: Path) -> None:
     deaf = dropping({2: "RequestVote"})
-    assert write_baseline(deaf, replayed(deaf, only_a_recovery(2, ticks)), file) == 1
-    assert replay_schedule(deaf, saved(deaf, only_a_recovery(2, not ticks)), baseline=file).is_accepted
+    assert write_baseline(deaf, replayed(deaf, only_a_liveness_test(2, ticks)), file) == 1
+    assert replay_schedule(deaf, saved(deaf, only_a_liveness_test(2, not ticks)), baseline=file).is_accepted
 
 
 def test_a_stall_with_another_obstacle_is_new(file: Path) -> None:
     both = dropping({3: "RequestVote", 2: "RequestVoteResponse"})
-    write_baseline(both, replayed(both, only_a_recovery(3)), file)
-    judgement = replay_schedule(both, saved(both, only_a_recovery(2)), baseline=file)
+    write_baseline(both, replayed(both, only_a_liveness_test(3)), file)
+    judgement = replay_schedule(both, saved(both, only_a_liveness_test(2)), baseline=file)
     assert judgement.findings[0].main.obstacle == "a candidate gets its votes, but does not lead"
     assert "with this symptom has another cause" in brief(judgement)
 
@@ -327,6 +327,6 @@ def test_the_effort_bounds_the_requests_for_a_library_that_is_full_of_bugs() -> 
     buggy = dropping({2: "RequestVote", 3: "AppendEntries", 4: "RequestVoteResponse", 5: "AppendEntriesResponse"})
     asked = []
     counting = Changed(lambda request, _: asked.append(None) or buggy.ask(request))
-    budget = 0.1 * rounds.REQUESTS
+    budget = 0.1 * scheduler.REQUESTS
     assert len(sampled(counting, budget, servers=None, only=["scripts", "random", "ticks"]).findings) >= 3
     assert len(asked) <= 1.7 * budget

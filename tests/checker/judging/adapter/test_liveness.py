@@ -13,7 +13,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import ScriptedCluster, replay_schedule
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness.stall_detection import MAX_LOOP_EVENTS, recover
+from raftproof.judging.adapter.liveness.stall_detection import MAX_LOOP_EVENTS, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import queued_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
@@ -41,7 +41,7 @@ IDLE = Schedule(ClusterSetup(), (), down=())
 
 
 def after(script: Script, adapter: Adapter, down: str = "", servers: str = "123") -> FinishedRun:
-    """Return the recovery after a script."""
+    """Return the liveness test after a script."""
     return replay(adapter, schedule_of(script, adapter, servers)._replace(down=tuple(down)))
 
 
@@ -57,11 +57,11 @@ def leave_two_leaders(cluster: ScriptedCluster) -> None:
     cluster.take_over("2", "23")
 
 
-def test_a_recovery_restarts_servers_and_ends_when_all_have_a_new_entry() -> None:
+def test_a_liveness_test_restarts_servers_and_ends_when_all_have_a_new_entry() -> None:
     cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup())
     cluster.execute_at("timeout", "1")
     cluster.execute_at("crash", "3")
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert not cluster.crashed
     assert {state.commit for state in cluster.states.values()} == {2}
 
@@ -177,7 +177,7 @@ def test_a_replay_without_heartbeats_is_no_accept() -> None:
     assert replayed(responding("heartbeat", {"unsupported": "no"}), schedule).verdict == "inconclusive"
 
 
-def test_the_suite_tries_recoveries_without_a_minority() -> None:
+def test_the_suite_tries_liveness_tests_without_a_minority() -> None:
     judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
     assert judgement.findings[0].kind == "stall"
     assert len(judgement.findings[0].main.saved.down) == 1
@@ -185,12 +185,12 @@ def test_the_suite_tries_recoveries_without_a_minority() -> None:
 
 
 @pytest.mark.parametrize(("servers", "down"), [(3, "12"), (4, "12"), (2, "1"), (1, "1")])
-def test_no_recovery_is_owed_without_a_quorum(servers: int, down: str) -> None:
+def test_no_progress_is_required_without_a_quorum(servers: int, down: str) -> None:
     cluster, stall = replay(ReferenceAdapter(), Schedule(ClusterSetup().resized(servers), (), tuple(down)))
     assert (stall, cluster.violation) == (None, None)
 
 
-def test_no_recovery_is_owed_without_a_quorum_of_an_uncommitted_configuration() -> None:
+def test_no_progress_is_required_without_a_quorum_of_an_uncommitted_configuration() -> None:
     def remove_a_follower(cluster: ScriptedCluster) -> None:
         leave_one_behind(cluster)
         cluster.ask("change", "1", member="3", to="removed")
@@ -199,7 +199,7 @@ def test_no_recovery_is_owed_without_a_quorum_of_an_uncommitted_configuration() 
     assert (stall, cluster.violation) == (None, None)
 
 
-def test_endless_messages_end_the_recovery() -> None:
+def test_endless_messages_end_the_liveness_test() -> None:
     ids = count()
     state = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
 
@@ -224,7 +224,7 @@ def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPat
     for _ in range(400):
         cluster.ask("heartbeat", "1")
         cluster.settle("12")
-    assert recover(cluster, down=["3"], patience=1) is None
+    assert run_liveness_test(cluster, down=["3"], patience=1) is None
 
 
 def test_a_saved_stall_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
@@ -410,8 +410,8 @@ class FloodingServer(ReferenceServer):
         pass
 
 
-def test_a_flood_of_messages_ends_a_recovery_early() -> None:
+def test_a_flood_of_messages_ends_a_liveness_test_early() -> None:
     cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
-    assert recover(cluster, patience=2)
+    assert run_liveness_test(cluster, patience=2)
     assert len(cluster.executed) < 2_000
     assert "answers no read" in cluster.violation.reason

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import durable
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, replay_schedule
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, UnsupportedSetupError
 from raftproof.judging.adapter.queued_reference import WRITE_MUTANTS, QueuedServer, QueuedWrite, queued_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -48,7 +48,7 @@ def test_a_leader_may_commit_without_itself_and_then_lose_the_entry() -> None:
     assert "a" in cluster.committed("1")
     cluster.reboot("1")
     assert "a" not in cluster.values("1")
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert result_of(cluster) == ([], None)
 
 
@@ -61,7 +61,7 @@ def test_an_overwritten_entry_may_return_at_a_restart() -> None:
     assert "a" not in cluster.values("1")
     cluster.reboot("1")
     assert (cluster.values("1")[-1], cluster.states["1"].term) == ("a", 1)
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert result_of(cluster) == ([], None)
 
 
@@ -92,7 +92,7 @@ def test_after_a_failed_write_a_server_may_try_again_or_stop(server: type[Queued
     cluster.ask("propose", "1", value="a")
     cluster.ask("fail", "1")
     assert ("1" in cluster.crashed) == (server is Stops)
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert result_of(cluster) == ([], None)
 
 

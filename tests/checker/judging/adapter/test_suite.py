@@ -272,4 +272,4 @@ def test_progress_is_shown_during_a_batch(monkeypatch: pytest.MonkeyPatch) -> No
         raise KeyboardInterrupt
 
     judge_adapter(ReferenceAdapter(), only=["random"], effort=0.001, progress=interrupt)
-    assert texts[0].endswith("now: random tapes")
+    assert texts[0].endswith("now: random runs")

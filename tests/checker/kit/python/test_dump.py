@@ -90,7 +90,7 @@ def test_the_order_of_a_set_does_not_count() -> None:
     assert Dumper().text({0, 8}) == Dumper().text(set((8, 0)))  # noqa: C405
 
 
-def test_a_field_can_be_left_out() -> None:
+def test_a_field_can_be_ignored() -> None:
     dumper = Dumper(["Plain._private"])
     assert dumper.text(Plain(1)) == dumper.text(Plain(threading.Lock()))
 

@@ -41,7 +41,7 @@ STEP_LEMMAS_WITHOUT_DUTY: Mapping[str, tuple[str, ...]] = {
         "log_ends_with_the_entries",
         "entries_describe_the_log",
     ),
-    "Libraries may take their time, so only a recovery can demand the result.": (
+    "Libraries may take their time, so only a liveness test can demand the result.": (
         "commit_index_grows",
         "leaves_joint_consensus",
     ),

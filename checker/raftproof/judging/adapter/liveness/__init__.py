@@ -1,8 +1,8 @@
 """Liveness: after the last fault, a connected majority must elect a leader, commit, and bring its members up to date.
 
-A *recovery* begins in any state. All messages in flight are lost, some servers stay down, and the others restart. From
-then on the schedule is fair. A recovery that does not reach its goals in far more rounds than a correct library needs
-is a liveness violation, called a *stall* in the code.
+A *liveness test* begins in any state. All messages in flight are lost, some servers stay down, and the others restart.
+From then on the schedule is fair. A liveness test that does not reach its goals in far more rounds than a correct
+library needs is a liveness violation, called a *stall* in the code.
 
 `quorums` decides who must recover, `goals` defines what they must achieve, and `stability` which leader must stay in
 office. `fairness` delivers the messages and lets time pass, `neglects` suggests a cause, and `run` combines them.
@@ -18,7 +18,12 @@ from raftproof.judging.adapter.liveness.quorums import (
     must_recover,
     removed_servers,
 )
-from raftproof.judging.adapter.liveness.stall_detection import FULL_PATIENCE, LEADER_TEST_CHANCE, Stall, recover
+from raftproof.judging.adapter.liveness.stall_detection import (
+    FULL_PATIENCE,
+    LEADER_TEST_CHANCE,
+    Stall,
+    run_liveness_test,
+)
 
 __all__ = [
     "FULL_PATIENCE",
@@ -31,6 +36,6 @@ __all__ = [
     "live_sets",
     "members_of",
     "must_recover",
-    "recover",
     "removed_servers",
+    "run_liveness_test",
 ]

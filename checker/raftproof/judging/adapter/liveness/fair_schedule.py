@@ -1,4 +1,4 @@
-"""The fair schedule of a recovery.
+"""The fair schedule of a liveness test.
 
 The schedule consists of rounds. In each round, all messages between live servers arrive in order, all their writes
 complete, their state machines catch up, and the same time passes on all their clocks.
@@ -35,11 +35,11 @@ BACKLOG_HOPS = 4
 
 
 class FairSchedule(ABC):
-    """Delivers the messages of a recovery. A subclass decides how timers fire.
+    """Delivers the messages of a liveness test. A subclass decides how timers fire.
 
     Attributes:
         down: The servers that stay down.
-        live: The servers that take part, as of the last call of `is_recovery_owed`.
+        live: The servers that take part, as of the last call of `is_progress_required`.
         backlog: The number of extra deliveries that were needed for the messages that stalled disks had held back.
         expiries: How often the judge has let each server's election timer expire.
         timeout_rounds: The number of rounds in the longest election timeout.
@@ -73,7 +73,7 @@ class FairSchedule(ABC):
         for server in sorted(cluster.crashed.difference(self.down)):
             cluster.execute_at("restart", server)
 
-    def is_recovery_owed(self) -> bool:
+    def is_progress_required(self) -> bool:
         """Update `live`, and return whether Raft promises that these servers recover."""
         cluster = self.cluster
         gone = {*self.down, *cluster.crashed, *removed_servers(cluster)}
@@ -109,7 +109,7 @@ class FairSchedule(ABC):
     def _deliver_backlog(self) -> None:
         """Deliver the old messages that are released when a long disk stall ends.
 
-        There can be thousands of them, so they do not count towards the recovery's limit on messages.
+        There can be thousands of them, so they do not count towards the liveness test's limit on messages.
         """
         messages = self.cluster.messages
         delivered = len(messages.delivered)
@@ -237,7 +237,7 @@ def fair_schedule(cluster: AdapterCluster, down: tuple[str, ...]) -> FairSchedul
 
 
 def tells_hearing(cluster: AdapterCluster) -> bool:
-    """Return whether a recovery sets `hears_leader` when it delivers a vote request.
+    """Return whether a liveness test sets `hears_leader` when it delivers a vote request.
 
     That field tells the receiver whether it has recently heard from a leader.
     """

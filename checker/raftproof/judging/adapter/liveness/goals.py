@@ -1,4 +1,4 @@
-"""The goals of a recovery, and the client requests that test them."""
+"""The goals of a liveness test, and the client requests that test them."""
 
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
@@ -9,7 +9,7 @@ from raftproof.judging.adapter.liveness.quorums import last_position, members_of
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 
 GOALS_OF_A_LEADER: tuple[Goal, ...] = ("stability", "change", "transfer")
-"""These goals take long, and are tested only in some recoveries, after all the others have been reached."""
+"""These goals take long, and are tested only in some liveness tests, after all the others have been reached."""
 
 PROBLEMS: dict[Goal, str] = {
     "election": "no leader is elected",
@@ -25,20 +25,20 @@ PROBLEMS: dict[Goal, str] = {
 
 
 class UnmetGoal(NamedTuple):
-    """A goal of a recovery, and the server that has not reached it."""
+    """A goal of a liveness test, and the server that has not reached it."""
 
     goal: Goal
     server: str = ""
 
 
 class PendingWrite(NamedTuple):
-    """The write that tests a recovery: the term of the leader that received it, and its expected log index."""
+    """The write that tests a liveness test: the term of the leader that received it, and its expected log index."""
 
     term: int
     at: int
 
 
-class RecoveryGoals:
+class LivenessGoals:
     """Acts as the client of a recovering cluster. `writes` counts the leaders that were asked for a write."""
 
     def __init__(self, schedule: FairSchedule) -> None:
@@ -132,7 +132,7 @@ class RecoveryGoals:
         return None
 
     def _has_answered(self, server: str) -> bool:
-        """Return whether a server has answered a read of the recovery. The answer to an older read does not count."""
+        """Return whether a server has answered a read that this test has sent. Earlier reads do not count."""
         own = [executed for executed in self._cluster.executed[self._start :] if executed.event.server == server]
         reads = {executed.event.value for executed in own if executed.event.do == "read"}
         return any(answer.read in reads for executed in own for step in executed.steps for answer in step.answers)

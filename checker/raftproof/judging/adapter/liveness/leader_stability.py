@@ -1,7 +1,8 @@
 """Leader Stability: a leader's term lasts while all clocks run at the same speed and all messages arrive.
 
-A new election hides almost any bug in a leader, at the price of an outage. But the faults before a recovery may also
-cost a correct leader its office, for example because a timer was about to expire. So only a term without faults counts.
+A new election hides almost any bug in a leader, at the price of an outage. But the faults before a liveness test may
+also cost a correct leader its office, for example because a timer was about to expire. So only a term without faults
+counts.
 """
 
 from collections.abc import Collection
@@ -13,7 +14,7 @@ from raftproof.judging.adapter.liveness.quorums import configurations_in_use, la
 from raftproof.oracle.steps import TimeoutNow
 
 FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")
-"""These events take no time. Outside a recovery, any event that does may have put one clock ahead of the others."""
+"""These events take no time, so they cannot put one server's clock ahead of the others."""
 
 
 class Tenure(NamedTuple):
@@ -44,7 +45,7 @@ def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
     return Tenure(leader, term) if all(map(accepts_leader, schedule.live)) else None
 
 
-def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str], recovery_start: int) -> int | None:
+def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str], test_start: int) -> int | None:
     """Return the position after the event that ended a tenure, or None if a fault or a handover may explain the end."""
     leader, term = tenure
     in_office = [
@@ -53,7 +54,7 @@ def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str],
         if (executed.event.server, executed.before.role, executed.before.term) == (leader, "leader", term)
     ]
     election = max((at for at in range(in_office[0]) if cluster.executed[at].event.server == leader), default=0)
-    earlier = [executed for executed in cluster.executed[election:recovery_start] if executed.event.server in live]
+    earlier = [executed for executed in cluster.executed[election:test_start] if executed.event.server in live]
     sent = (message for executed in earlier for step in executed.steps for message in step.sends)
     has_fault = any(executed.event.do not in FAULTLESS_EVENTS for executed in earlier)
     has_fault |= any(message.to in live and message.id not in cluster.messages.delivered for message in sent)

@@ -45,7 +45,7 @@ NEEDED_DUTIES: Mapping[Goal, Sequence[Duty]] = {
 }
 """For each goal, the duties whose neglect can keep a cluster from reaching it, the most specific first."""
 
-DUTIES_OF_A_RECOVERY = {duty for duties in NEEDED_DUTIES.values() for duty in duties}
+LIVENESS_DUTIES = {duty for duties in NEEDED_DUTIES.values() for duty in duties}
 
 
 def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], events: range) -> Neglect | None:

@@ -16,7 +16,7 @@ VOTE_RESPONSES = (msg.RequestVoteResponse, msg.PreVoteResponse)
 
 
 class StalledCluster:
-    """A cluster at the end of a recovery that has failed, with its live servers and the events of that recovery."""
+    """Examines the events of a failed liveness test, to find out why the cluster is stuck."""
 
     def __init__(self, cluster: AdapterCluster, live: Sequence[str], events: Sequence[Executed]) -> None:
         self._cluster = cluster

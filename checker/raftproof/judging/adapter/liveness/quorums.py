@@ -35,7 +35,7 @@ def configurations_in_use(cluster: AdapterCluster, server: str) -> set[msg.Trace
 
 
 def required_quorums(cluster: AdapterCluster, live: Collection[str]) -> set[msg.TraceConfiguration]:
-    """Return the configurations in which the `live` servers must form a quorum for Raft to guarantee recovery."""
+    """Return the configurations in which the `live` servers must form a quorum for Raft to guarantee liveness test."""
     committed = cluster.configurations(cluster.committed_log)[-1]
     if not cluster.setup.spares and not any(entry.configuration for log in cluster.logs.values() for entry in log):
         return {committed}

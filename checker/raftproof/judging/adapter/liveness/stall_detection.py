@@ -1,4 +1,4 @@
-"""Run a recovery, and describe it if it fails."""
+"""Run a liveness test, and describe it if it fails."""
 
 from collections.abc import Hashable, Mapping, Sequence
 from itertools import pairwise
@@ -10,7 +10,7 @@ from raftproof.judging.adapter.duties.leader_state import READ_ROUNDS
 from raftproof.judging.adapter.duties.monitor import Neglect
 from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
 from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule
-from raftproof.judging.adapter.liveness.goals import PROBLEMS, Goal, RecoveryGoals, UnmetGoal, closing_request
+from raftproof.judging.adapter.liveness.goals import PROBLEMS, Goal, LivenessGoals, UnmetGoal, closing_request
 from raftproof.judging.adapter.liveness.leader_stability import Tenure, needless_end, undisputed_tenure
 from raftproof.judging.adapter.liveness.neglected_duties import find_cause
 from raftproof.judging.adapter.liveness.obstacles import StalledCluster
@@ -20,22 +20,22 @@ from raftproof.judging.judgement import Violation
 from raftspec import properties
 
 FULL_PATIENCE = 8
-"""The default *patience*, which multiplies the number of rounds that a recovery may take before it counts as stalled.
+"""The default *patience*: the factor by which a liveness test multiplies its limits on rounds and messages.
 The search and the shrinking use a patience of 1, and then confirm their results with the full patience."""
 
 LEADER_TEST_CHANCE = 0.2
-"""The share of the random recoveries that go on to test the idle leader, which takes longer than the recovery."""
+"""The share of liveness tests that also check the goals in GOALS_OF_A_LEADER, which are slow to check."""
 
 BASE_ROUNDS = 12
 ROUNDS_PER_SERVER = 4
-"""A recovery gets BASE_ROUNDS, this many rounds for each server, and one round for each entry of the longest log,
+"""A liveness test gets BASE_ROUNDS, this many rounds for each server, and one round for each entry of the longest log,
 because a leader may search for a conflict one entry at a time."""
 
 MIN_UNCHANGED_ROUNDS = 3
-"""With a patience of 1, a recovery also ends after an election timeout and this many rounds without a change."""
+"""With a patience of 1, a liveness test also ends after an election timeout and this many rounds without a change."""
 
 MAX_MESSAGES = 1_000
-"""The message limit of a recovery, per unit of patience. Without it, a library that floods would run for hours."""
+"""The message limit of a liveness test, per unit of patience. Without it, a library that floods would run for hours."""
 
 MAX_LEADERS = 5
 """The number of leaders, per unit of patience, that may try to reach the goals."""
@@ -44,7 +44,7 @@ INSISTING_ROUNDS = 2
 """The number of rounds, per unit of patience, in which a request is repeated to a recovered leader that ignores it."""
 
 SETTLING_ROUNDS = READ_ROUNDS + 3
-"""The maximum number of rounds that a recovery waits for earlier requests. The leader may first have to commit."""
+"""The maximum number of rounds that a liveness test waits for earlier requests. The leader may first have to commit."""
 
 HEARTBEAT_ROUNDS = range(1, 5)
 """In these idle rounds, a leader's messages are heartbeats: the last commit has spread, and no server has timed out."""
@@ -74,7 +74,7 @@ class Stall(NamedTuple):
     cause: Neglect | None = None
 
 
-def recover(
+def run_liveness_test(
     cluster: AdapterCluster, down: Sequence[str] = (), patience: int = FULL_PATIENCE, *, tests_leader: bool = True
 ) -> Stall | None:
     """Let the cluster recover without the servers in `down`. A stall is also recorded as the cluster's `violation`.
@@ -84,16 +84,16 @@ def recover(
 
     Returns None if the cluster recovers, if Raft does not require it to, or if a step violates a safety property.
     """
-    return Recovery(cluster, tuple(down), patience).run(tests_leader)
+    return LivenessTest(cluster, tuple(down), patience).run(tests_leader)
 
 
-class Recovery:
-    """The state of one recovery."""
+class LivenessTest:
+    """The state of one liveness test."""
 
     def __init__(self, cluster: AdapterCluster, down: tuple[str, ...], patience: int) -> None:
         self._cluster = cluster
         self._schedule = fair_schedule(cluster, down)
-        self._goals = RecoveryGoals(self._schedule)
+        self._goals = LivenessGoals(self._schedule)
         self._patience = patience
         self._start = len(cluster.executed)
         longest_log = max(state.last for state in cluster.states.values())
@@ -147,7 +147,7 @@ class Recovery:
         This must happen before the next request is sent, because a new request could hide that an earlier one was lost.
         """
         for _ in range(SETTLING_ROUNDS):
-            leader = self._schedule.established_leader() if self._schedule.is_recovery_owed() else None
+            leader = self._schedule.established_leader() if self._schedule.is_progress_required() else None
             self._watch_leader()
             if leader is None or not self._cluster.duties.has_open_requests(leader):
                 return
@@ -162,7 +162,7 @@ class Recovery:
         unmet = self._run_rounds()
         # In a flood of messages, a second write would say nothing, because it could drown.
         is_quiet = not any(message.to in self._schedule.live for message in self._cluster.messages.waiting)
-        if unmet and unmet.goal == "read" and is_quiet and self._schedule.is_recovery_owed():
+        if unmet and unmet.goal == "read" and is_quiet and self._schedule.is_progress_required():
             rounds_of_reads = self._round_starts
             self._goals.write_instead_of_reading()
             if more_basic := self._run_rounds():
@@ -176,7 +176,7 @@ class Recovery:
         changed_in_round = 0
         max_messages = len(cluster.messages.delivered) + self._patience * MAX_MESSAGES
         self._round_starts = []
-        while self._schedule.is_recovery_owed():
+        while self._schedule.is_progress_required():
             self._round_starts.append(len(cluster.executed))
             unmet = self._goals.request_next()
             messages = len(cluster.messages.delivered) + len(cluster.messages.waiting)
@@ -218,7 +218,7 @@ class Recovery:
         self._schedule.expiries.clear()  # an election timeout that has grown would outlast the test
         tenure = self._tenure
         for idle_round in range(self._idle_rounds):
-            if tenure is None or not self._schedule.is_recovery_owed():
+            if tenure is None or not self._schedule.is_progress_required():
                 return False
             first = len(self._cluster.executed)
             self._run_round()
@@ -232,7 +232,7 @@ class Recovery:
 
     def _test_closing_request(self) -> Stall | None:
         schedule = self._schedule
-        leader = schedule.established_leader() if schedule.is_recovery_owed() else None
+        leader = schedule.established_leader() if schedule.is_progress_required() else None
         if leader is None or self._cluster.setup.options.ticks or not (request := closing_request(schedule, leader)):
             return None
         if request["do"] == "transfer":
@@ -275,13 +275,13 @@ class Recovery:
         return StalledCluster(self._cluster, self._schedule.live, events).find_obstacle(unmet)
 
     def _stall(self, unmet: UnmetGoal, end: int | None = None) -> Stall | None:
-        """Record the violation in the cluster and return it, unless Raft no longer promises a recovery.
+        """Record the violation in the cluster and return it, unless Raft no longer promises a liveness test.
 
         If a single event caused the violation, `end` is the position after that event. If the cluster is stuck in a
         loop, `end` is None.
         """
         cluster, schedule = self._cluster, self._schedule
-        if not schedule.is_recovery_owed():
+        if not schedule.is_progress_required():
             return None
         reason = unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
         if end is None:
@@ -295,17 +295,17 @@ class Recovery:
         reason += ", until it has been elected again" if unmet.goal == "change" else ""
         without = f" without {listed(schedule.down)}" if schedule.down else ""
         requirement = PROPERTY_OF_GOAL.get(unmet.goal, properties.LIVENESS)
-        cluster.violation = Violation(f"the recovery{without}", "no more faults", requirement.name, reason)
+        cluster.violation = Violation(f"the liveness test{without}", "no more faults", requirement.name, reason)
         obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
         return Stall(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
 
 
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
-    """Return the range of events to show as the loop of a stalled recovery.
+    """Return the range of events to show as the loop of a stalled liveness test.
 
-    A kind of event counts as repeating if it occurs in the second half of the recovery. The range starts after the last
-    round that contains any other kind. It ends when each repeating kind has occurred, or after MAX_LOOP_EVENTS events.
-    Events are compared only by kind, because terms and counters may keep growing. Time that passes without any
+    A kind of event counts as repeating if it occurs in the second half of the liveness test. The range starts after the
+    last round that contains any other kind. It ends when each repeating kind has occurred, or after MAX_LOOP_EVENTS
+    events. Events are compared only by kind, because terms and counters may keep growing. Time that passes without any
     effect is ignored.
     """
     rounds = [range(start, end) for start, end in pairwise(round_starts)]

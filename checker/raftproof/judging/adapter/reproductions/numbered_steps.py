@@ -98,11 +98,11 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
         if cause and cause.position + 1 == request and not cause.is_promised:
             neglects.append(cluster.deviation_of(cause))
         if not executed.steps:
-            is_in_recovery = stall is not None and request > stall.start
+            is_in_liveness_test = stall is not None and request > stall.start
             if executed.event.do == "tick" and not neglects and request < requests:
                 idle_ticks[server] += 1
                 continue
-            if executed.event.do == "heartbeat" and is_in_recovery and not neglects:
+            if executed.event.do == "heartbeat" and is_in_liveness_test and not neglects:
                 continue
             add(request, executed, None, logs[server], ())
         steps[-1] = steps[-1]._replace(deviations=[*steps[-1].deviations, *neglects])

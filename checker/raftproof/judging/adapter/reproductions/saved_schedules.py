@@ -96,7 +96,7 @@ class SavedSchedule(StoredSchedule, frozen=True):
     failed: SavedStep | None = None
     """In a file without a steps: the last request, if no step was reported for it."""
 
-    recovery_start: int | None = None
+    liveness_test_start: int | None = msgspec.field(default=None, name="recovery_start")
     loop_start: int | None = None
     """The numbers of steps before the recovery, and before those that repeat: in the steps, or else in the trace."""
 
@@ -115,11 +115,11 @@ class SavedSchedule(StoredSchedule, frozen=True):
         return [step for position, step in enumerate(self.trace) if position != first[step.server]]
 
     @property
-    def recovery(self) -> tuple[int, int]:
+    def liveness_test_positions(self) -> tuple[int, int]:
         """The numbers of `steps` before the recovery, and before those that repeat."""
         starts = 0 if self.numbered_steps is not None else len(self.trace) - len(self.later_steps)
         loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
-        return (self.recovery_start or starts) - starts, loop_start
+        return (self.liveness_test_start or starts) - starts, loop_start
 
 
 def saved_schedule(
@@ -150,7 +150,7 @@ def saved_schedule(
         requests=tuple(cluster.requests[:requests]),
         numbered_steps=tuple(saved_steps),
         down=stall.down if stall else None,
-        recovery_start=steps_until(steps, stall.start) if stall else None,
+        liveness_test_start=steps_until(steps, stall.start) if stall else None,
         loop_start=steps_until(steps, stall.loop.start) if stall else None,
     )
 

@@ -1,7 +1,7 @@
 """*Probes* are short scripts that make rare duties fall due. A duty that never falls due finds nothing.
 
-Random runs seldom leave a request half done across an election or a membership change, so the probes try every pair.
-With ticks, they try each outage at each phase of the library's timers.
+Random runs seldom leave a request half done across an election or a membership change, so the short_scripts try every
+pair. With ticks, they try each outage at each phase of the library's timers.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -87,7 +87,7 @@ def miss_promotion(cluster: AdapterCluster) -> None:
     """The follower campaigns, and asks a learner that has not heard of its promotion."""
     for to, group in (("learner", cluster.servers), ("voter", cluster.setup.members)):
         cluster.execute_at("change", LEADER, member=cluster.servers[-1], to=to)
-        complete(replicate(cluster, LEADER, group, patience=1))
+        complete(replicate(cluster, LEADER, group, max_quiet_heartbeats=1))
         cluster.messages.set_all_aside()
     cluster.execute_at("timeout", FOLLOWER)
 
@@ -97,7 +97,11 @@ def miss_addition(cluster: AdapterCluster) -> None:
     spare = cluster.servers[-1]
     for to in ("learner", "voter"):
         cluster.execute_at("change", LEADER, member=spare, to=to)
-        complete(replicate(cluster, LEADER, [server for server in cluster.servers if server != FOLLOWER], patience=1))
+        complete(
+            replicate(
+                cluster, LEADER, [server for server in cluster.servers if server != FOLLOWER], max_quiet_heartbeats=1
+            )
+        )
         cluster.messages.set_all_aside()
     elect(cluster, spare)
 
@@ -121,7 +125,7 @@ def lag_behind_change(cluster: AdapterCluster) -> None:
     """The follower times out and is handed the leadership while its state machine has not applied a change."""
     cluster.lagging = {FOLLOWER}
     cluster.execute_at("change", LEADER, member=cluster.servers[-1], to="voter")
-    complete(replicate(cluster, LEADER, cluster.servers, patience=1))
+    complete(replicate(cluster, LEADER, cluster.servers, max_quiet_heartbeats=1))
     cluster.execute_at("transfer", LEADER, member=FOLLOWER)
     deliver_waiting(cluster)
     cluster.execute_at("timeout", FOLLOWER)
@@ -133,7 +137,7 @@ def compact_unacknowledged(cluster: AdapterCluster) -> None:
     others = [server for server in cluster.servers if server != FOLLOWER]
     for group in (cluster.servers, others):
         cluster.execute_at("propose", LEADER)
-        complete(replicate(cluster, LEADER, group, patience=1))
+        complete(replicate(cluster, LEADER, group, max_quiet_heartbeats=1))
         cluster.messages.set_all_aside()
     for _ in replicate(cluster, LEADER, [LEADER, FOLLOWER]):
         if cluster.states[FOLLOWER].last == cluster.states[LEADER].last:
@@ -198,7 +202,7 @@ request reaches a leader that has just been elected, and the "next" one follows 
 """
 
 
-class RequestProbe(NamedTuple):
+class HeldRequestScript(NamedTuple):
     """Holds the messages of a request at `server` while one of the `CHANGES` happens."""
 
     members: int
@@ -220,7 +224,7 @@ class RequestProbe(NamedTuple):
             spread(cluster)
         if self.fate == "next":
             CHANGES[self.change].happen(cluster)
-            complete(replicate(cluster, LEADER, cluster.running, patience=1))
+            complete(replicate(cluster, LEADER, cluster.running, max_quiet_heartbeats=1))
             self._ask(cluster)
         else:
             self._hold_request(cluster)
@@ -297,7 +301,7 @@ def lose_transfer(cluster: AdapterCluster, leader: str, follower: str, timeout: 
 OUTAGES = (delay_messages, crash_leader, cut_off_leader, cut_off_follower, keep_losing_entries, lose_transfer)
 
 
-class TimerProbe(NamedTuple):
+class OutageScript(NamedTuple):
     """Lets one of the `OUTAGES` begin at one of the `PHASES` after the first election."""
 
     outage: Callable[[AdapterCluster, str, str, int], None]
@@ -321,11 +325,11 @@ class TimerProbe(NamedTuple):
             self.outage(cluster, leader, min(set(cluster.servers) - {leader}), timeout)
 
 
-Probe = RequestProbe | TimerProbe
+DutyScript = HeldRequestScript | OutageScript
 
 
-def probes_for(can: Collection[str]) -> Iterator[Probe]:
-    """Yield the probes that an adapter with these capabilities can follow."""
+def duty_scripts_for(can: Collection[str]) -> Iterator[DutyScript]:
+    """Yield the short_scripts that an adapter with these capabilities can follow."""
     requests: list[tuple[EventKind, str]] = [("propose", LEADER), ("propose", FOLLOWER)]
     requests += [(do, server) for do in ("read", "transfer") if do in can for server in (LEADER, FOLLOWER)]
     requests += [("change", LEADER)] if "change" in can else []
@@ -334,7 +338,7 @@ def probes_for(can: Collection[str]) -> Iterator[Probe]:
         # A request that is lost on its way to the leader leaves nothing behind.
         fates: tuple[Fate, ...] = ("lost", "late", "early", "next") if server == LEADER else ("late", "answered late")
         for fate in fates:
-            yield RequestProbe(members, int("change" in can), request, server, change, fate)
+            yield HeldRequestScript(members, int("change" in can), request, server, change, fate)
     for outage, phase, pre_vote in product(OUTAGES, range(PHASES), (False, True)) if "tick" in can else ():
         if (outage is not lose_transfer or "transfer" in can) and (not pre_vote or "pre_vote" in can):
-            yield TimerProbe(outage, phase, pre_vote)
+            yield OutageScript(outage, phase, pre_vote)

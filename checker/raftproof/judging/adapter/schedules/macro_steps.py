@@ -162,7 +162,7 @@ def pass_interval(cluster: AdapterCluster, leader: str, group: Sequence[str]) ->
 
 
 def replicate(
-    cluster: AdapterCluster, leader: str, group: Sequence[str], patience: int = QUIET_HEARTBEATS
+    cluster: AdapterCluster, leader: str, group: Sequence[str], max_quiet_heartbeats: int = QUIET_HEARTBEATS
 ) -> Iterator[None]:
     """Let a leader bring a group up to date. Yield whenever a log changes, or the leader's role or commit index."""
     states = cluster.states
@@ -185,7 +185,7 @@ def replicate(
                 quiet_heartbeats = 0
                 yield
         is_finished = all(states[server].commit == states[leader].last for server in group)
-        if is_finished or quiet_heartbeats == patience or states[leader].role != "leader":
+        if is_finished or quiet_heartbeats == max_quiet_heartbeats or states[leader].role != "leader":
             return
 
 
@@ -244,7 +244,7 @@ def read_after_takeover(cluster: AdapterCluster, reader: str, side: Sequence[str
 
 def commits_write(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> bool:
     cluster.execute_at("propose", leader)
-    complete(replicate(cluster, leader, group, patience=1))
+    complete(replicate(cluster, leader, group, max_quiet_heartbeats=1))
     state = cluster.states[leader]
     return state.role == "leader" and state.commit == state.last
 

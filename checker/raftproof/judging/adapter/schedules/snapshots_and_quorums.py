@@ -1,7 +1,7 @@
-"""*Scenarios* are the probes for bugs in snapshots and quorums, which show only after many events in an exact order.
+"""Short scripts for bugs in snapshots and quorums, which appear only if events happen in an exact order.
 
-An exhaustive search finds such an order, but random runs seldom do. A scenario demands nothing of a library: if a
-request is refused, or the network cannot reorder messages, it goes on. Like every probe, it ends with a recovery.
+An exhaustive search finds such an order, but random runs seldom do. A script demands nothing of a library: if a
+request is refused, or the network cannot reorder messages, it goes on. Like every script, it ends with a liveness test.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -189,7 +189,7 @@ def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
     cluster.reboot(spare)
 
 
-class Scenario(NamedTuple):
+class ExactOrderScript(NamedTuple):
     """Lets something `happen` to a cluster whose leader has committed a write. It `needs` some capabilities."""
 
     happen: Callable[[AdapterCluster], None]
@@ -208,18 +208,20 @@ class Scenario(NamedTuple):
         self.happen(cluster)
 
 
-SCENARIOS = (
-    Scenario(lose_snapshot, ("compact",)),
-    Scenario(overtake_snapshot, ("compact",)),
-    Scenario(append_behind_snapshot, ("compact",)),
-    Scenario(install_over_conflict, ("compact",), members=5),
-    Scenario(compact_during_change, ("compact", "change")),
-    Scenario(learn_members_from_snapshot, ("compact", "change"), spares=1),
-    Scenario(write_to_minorities, members=7),
-    Scenario(isolate_with_learner, ("change", "learners"), spares=1),
-    Scenario(isolate_removed_leader, ("change",), members=2),
-    Scenario(remove_followers_in_turn, ("change",)),
-    *(Scenario(partial(remove_followers_jointly, round_trips=trips), ("change_voters",)) for trips in range(3)),
-    Scenario(partial(restart_during_own_removal, is_joint=False), ("change",), members=1, spares=1),
-    Scenario(partial(restart_during_own_removal, is_joint=True), ("change", "change_voters"), members=1, spares=1),
+EXACT_ORDER_SCRIPTS = (
+    ExactOrderScript(lose_snapshot, ("compact",)),
+    ExactOrderScript(overtake_snapshot, ("compact",)),
+    ExactOrderScript(append_behind_snapshot, ("compact",)),
+    ExactOrderScript(install_over_conflict, ("compact",), members=5),
+    ExactOrderScript(compact_during_change, ("compact", "change")),
+    ExactOrderScript(learn_members_from_snapshot, ("compact", "change"), spares=1),
+    ExactOrderScript(write_to_minorities, members=7),
+    ExactOrderScript(isolate_with_learner, ("change", "learners"), spares=1),
+    ExactOrderScript(isolate_removed_leader, ("change",), members=2),
+    ExactOrderScript(remove_followers_in_turn, ("change",)),
+    *(ExactOrderScript(partial(remove_followers_jointly, round_trips=trips), ("change_voters",)) for trips in range(3)),
+    ExactOrderScript(partial(restart_during_own_removal, is_joint=False), ("change",), members=1, spares=1),
+    ExactOrderScript(
+        partial(restart_during_own_removal, is_joint=True), ("change", "change_voters"), members=1, spares=1
+    ),
 )

@@ -13,12 +13,11 @@ from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, sin
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
-from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes
-from raftproof.judging.adapter.schedules import stale_responses as responses
-from raftproof.judging.adapter.schedules.duty_scripts import Probe, probes_for
+from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes, stale_responses
+from raftproof.judging.adapter.schedules.duty_scripts import DutyScript, duty_scripts_for
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.schedules.snapshots_and_quorums import SCENARIOS, Scenario
-from raftproof.judging.adapter.suite.capability_checks import DeclaredFeature
+from raftproof.judging.adapter.schedules.snapshots_and_quorums import EXACT_ORDER_SCRIPTS, ExactOrderScript
+from raftproof.judging.adapter.suite.capability_checks import CapabilityCheck
 from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.model import Network
 
@@ -41,12 +40,14 @@ SCRIPTS: Mapping[str, Script] = {
     "forgotten-term": Script(3, pending_writes.forgotten_term, ("pending_writes",)),
     "sole-voter": Script(1, pending_writes.sole_voter, ("pending_writes", "change", "learners"), spares=1),
     "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
-    "repeated-responses": Script(len(responses.SERVERS), responses.repeated_responses, repeats_messages=True),
-    "late-votes": Script(len(responses.SERVERS), responses.late_votes),
+    "repeated-responses": Script(
+        len(stale_responses.SERVERS), stale_responses.repeated_responses, repeats_messages=True
+    ),
+    "late-votes": Script(len(stale_responses.SERVERS), stale_responses.late_votes),
 }
 
-EFFORT_FOR_ALL_PROBES = 0.4
-PROBES_PER_BATCH = 50
+EFFORT_FOR_ALL_DUTY_SCRIPTS = 0.4
+SCRIPTS_PER_BATCH = 50
 
 
 class ScriptPart(NamedTuple):
@@ -59,26 +60,26 @@ class ScriptPart(NamedTuple):
         return f"script {self.name}"
 
 
-class ProbePart(NamedTuple):
-    """Some of the probes. Each draws its modes and library options from `capabilities`."""
+class ShortScriptsPart(NamedTuple):
+    """Some of the short_scripts. Each draws its modes and library options from `capabilities`."""
 
-    probes: tuple[Probe | Scenario, ...]
+    short_scripts: tuple[DutyScript | ExactOrderScript, ...]
     setup: ClusterSetup
     capabilities: Capabilities
 
     def __str__(self) -> str:
-        return "probes"
+        return "short scripts"
 
 
-class FeaturePart(NamedTuple):
+class CapabilityPart(NamedTuple):
     """The trials of declared features that may have no effect."""
 
-    features: tuple[DeclaredFeature, ...]
+    checks: tuple[CapabilityCheck, ...]
     setup: ClusterSetup
     capabilities: Capabilities
 
     def __str__(self) -> str:
-        return "a trial of a declared feature, which had no effect"
+        return "a check of a declared capability, which had no effect"
 
 
 class TapePart(NamedTuple):
@@ -89,7 +90,7 @@ class TapePart(NamedTuple):
     capabilities: Capabilities
 
     def __str__(self) -> str:
-        return "random tapes with ticks" if self.setup.options.ticks else "random tapes"
+        return "random runs with ticks" if self.setup.options.ticks else "random runs"
 
     def generator(self, rng: Rng) -> TapeGenerator:
         return TapeGenerator(self.capabilities, self.setup, self.members, rng)
@@ -103,7 +104,7 @@ class ReplayPart(NamedTuple):
 
 
 class SuspectedStall(NamedTuple):
-    """A run whose short recovery has failed. The library may only be slow."""
+    """A run whose short liveness test has failed. The library may only be slow."""
 
     pattern: FaultPattern
     schedule: Schedule
@@ -111,7 +112,7 @@ class SuspectedStall(NamedTuple):
 
 
 class ConfirmingPart(NamedTuple):
-    """Long recoveries for suspected stalls with the same symptom and cause, until one of them is a new finding."""
+    """Long liveness tests for suspected stalls with the same symptom and cause, until one of them is a new finding."""
 
     stalls: tuple[SuspectedStall, ...]
 
@@ -128,7 +129,7 @@ class ShrinkingPart(NamedTuple):
         return "shrinking"
 
 
-SuitePart = ScriptPart | ProbePart | FeaturePart | TapePart | ReplayPart | ConfirmingPart | ShrinkingPart
+SuitePart = ScriptPart | ShortScriptsPart | CapabilityPart | TapePart | ReplayPart | ConfirmingPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
@@ -139,22 +140,22 @@ def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
             yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
 
 
-def probe_parts(
+def short_script_parts(
     capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float
-) -> Iterator[ProbePart]:
-    """Yield the probes in batches: a random sample for a small effort, and each several times for a large one.
+) -> Iterator[ShortScriptsPart]:
+    """Yield the short_scripts in batches: a random sample for a small effort, and each several times for a large one.
 
-    The scenarios are few, and each is the only quick way to its bugs, so all of them run first, with any effort.
+    The exact_scripts are few, and each is the only quick way to its bugs, so all of them run first, with any effort.
     """
-    possible = (scenario for scenario in SCENARIOS if capabilities.can.issuperset(scenario.needs))
-    if scenarios := tuple(scenario for scenario in possible if servers in (None, scenario.members)):
-        yield ProbePart(scenarios, setup, capabilities)
-    probes = [probe for probe in probes_for(capabilities.can) if servers in (None, probe.members)]
-    Random(setup.seed).shuffle(probes)
-    share = max(effort, min(1, effort / EFFORT_FOR_ALL_PROBES))
-    chosen = islice(cycle(probes), round(share * len(probes)))
-    while batch := tuple(islice(chosen, PROBES_PER_BATCH)):
-        yield ProbePart(batch, setup, capabilities)
+    possible = (script for script in EXACT_ORDER_SCRIPTS if capabilities.can.issuperset(script.needs))
+    if exact_scripts := tuple(script for script in possible if servers in (None, script.members)):
+        yield ShortScriptsPart(exact_scripts, setup, capabilities)
+    short_scripts = [script for script in duty_scripts_for(capabilities.can) if servers in (None, script.members)]
+    Random(setup.seed).shuffle(short_scripts)
+    share = max(effort, min(1, effort / EFFORT_FOR_ALL_DUTY_SCRIPTS))
+    chosen = islice(cycle(short_scripts), round(share * len(short_scripts)))
+    while batch := tuple(islice(chosen, SCRIPTS_PER_BATCH)):
+        yield ShortScriptsPart(batch, setup, capabilities)
 
 
 def tape_parts(

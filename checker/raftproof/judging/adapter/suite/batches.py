@@ -10,7 +10,7 @@ from contextlib import suppress
 from itertools import cycle, takewhile
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, find_blocked_set, live_sets, recover
+from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, find_blocked_set, live_sets, run_liveness_test
 from raftproof.judging.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -21,21 +21,21 @@ from raftproof.judging.adapter.protocol import (
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.judging.adapter.reproductions.reproduction import shrunk_reproduction
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.schedules.snapshots_and_quorums import Scenario
+from raftproof.judging.adapter.schedules.snapshots_and_quorums import ExactOrderScript
 from raftproof.judging.adapter.suite.batch_kinds import (
     SCRIPTS,
+    CapabilityPart,
     ConfirmingPart,
-    FeaturePart,
-    ProbePart,
     ScriptPart,
+    ShortScriptsPart,
     ShrinkingPart,
     TapePart,
 )
-from raftproof.judging.adapter.suite.capability_checks import failed_trials
+from raftproof.judging.adapter.suite.capability_checks import run_capability_checks
 from raftproof.judging.adapter.suite.escalation import (
-    recover_after_deviations,
+    check_liveness_after_deviations,
+    recheck_known_faults,
     search_after_unsafe_deviations,
-    take_second_looks,
 )
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
 from raftproof.judging.adapter.suite.run_collector import RunCollector
@@ -60,8 +60,8 @@ class BatchRunner:
         try:
             self._run_part()
             if not isinstance(part, ConfirmingPart | ShrinkingPart):
-                take_second_looks(self._runs)
-                recover_after_deviations(self._runs)
+                recheck_known_faults(self._runs)
+                check_liveness_after_deviations(self._runs)
                 search_after_unsafe_deviations(self._runs)
         except UnsupportedSetupError as error:
             result.skip_reason = error.reason
@@ -76,10 +76,10 @@ class BatchRunner:
         match part := self._batch.part:
             case ScriptPart():
                 self._run_script(part)
-            case ProbePart():
-                self._run_probes(part)
-            case FeaturePart():
-                for schedule in failed_trials(self._adapter, part.setup, part.capabilities.can, part.features):
+            case ShortScriptsPart():
+                self._run_short_scripts(part)
+            case CapabilityPart():
+                for schedule in run_capability_checks(self._adapter, part.setup, part.capabilities.can, part.checks):
                     self._runs.add(replay(self._adapter, schedule))
             case TapePart():
                 TapeSearch(self._runs, part).run()
@@ -118,31 +118,31 @@ class BatchRunner:
         self.result.cluster_sizes.add(len(setup.members))
         self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
-    def _run_probes(self, part: ProbePart) -> None:
-        """Run each probe with random options. Its recovery lets the duties fall due that take some heartbeats."""
+    def _run_short_scripts(self, part: ShortScriptsPart) -> None:
+        """Run each script with random options. Its liveness test lets the duties fall due that take some heartbeats."""
         runs, rng = self._runs, self._runs.rng
         can, declared = part.capabilities.can, part.capabilities.options
-        for probe in takewhile(lambda _: runs.may_go_on(math.inf), part.probes):
-            options = probe.adjust(draw_options(ClusterOptions(), can, declared, rng), can, rng)
-            setup = part.setup.resized(probe.members, probe.spares)
+        for script in takewhile(lambda _: runs.may_go_on(math.inf), part.short_scripts):
+            options = script.adjust(draw_options(ClusterOptions(), can, declared, rng), can, rng)
+            setup = part.setup.resized(script.members, script.spares)
             try:
                 cluster = AdapterCluster(self._adapter, setup._replace(seed=rng.below(2**31), options=options))
             except UnsupportedSetupError as error:
-                if not isinstance(probe, Scenario):
+                if not isinstance(script, ExactOrderScript):
                     raise
-                # Scenarios have unusual sizes, and a refused size must not cost the library the other scenarios.
-                self.result.refused_sizes[probe.members, probe.spares] = error.reason
+                # These scripts have unusual sizes, and a refused size must not cost the library the other scripts.
+                self.result.refused_sizes[script.members, script.spares] = error.reason
                 continue
             stall = None
             with suppress(*END_OF_RUN):
-                probe.run(cluster)
-                stall = recover(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
-            self.result.recoveries += 1
-            self.result.cluster_sizes.add(probe.members)
+                script.run(cluster)
+                stall = run_liveness_test(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
+            self.result.liveness_tests += 1
+            self.result.cluster_sizes.add(script.members)
             runs.add_run(FinishedRun(cluster, stall))
 
     def _run_schedule(self, schedule: Schedule) -> None:
-        """Judge a schedule, and then spend the batch's budget on recoveries from its rarest states."""
+        """Judge a schedule, and then spend the batch's budget on liveness tests from its rarest states."""
         runs = self._runs
         hits: Counter[int] = Counter()
         starts: dict[int, Schedule] = {}
@@ -158,9 +158,9 @@ class BatchRunner:
         budget = self.result.cost + self._batch.requests
         rarest = dict.fromkeys([*blocked, *(starts[feature] for feature, _ in reversed((+hits).most_common()))])
         for start in takewhile(lambda _: runs.may_go_on(budget), cycle(rarest)):
-            self._recover_from(start)
+            self._check_liveness_from(start)
 
-    def _recover_from(self, start: Schedule) -> None:
+    def _check_liveness_from(self, start: Schedule) -> None:
         """Let few servers recover, often after a restart of the leaders, because both leave the fewest ways out."""
         runs, rng = self._runs, self._runs.rng
         cluster = replay(self._adapter, start, "properties").cluster
@@ -170,6 +170,6 @@ class BatchRunner:
                 cluster.execute_at("crash", leader)
             candidates = list(live_sets(cluster)) or [frozenset(cluster.servers)]
             live = find_blocked_set(cluster) or min((rng.one_of(candidates) for _ in range(2)), key=len)
-            stall = recover(cluster, sorted(set(cluster.servers) - live), patience=1, tests_leader=False)
-        self.result.recoveries += 1
+            stall = run_liveness_test(cluster, sorted(set(cluster.servers) - live), patience=1, tests_leader=False)
+        self.result.liveness_tests += 1
         runs.confirm_and_add(FinishedRun(cluster, stall))

@@ -1,7 +1,8 @@
-"""A feature that an adapter declares must have an effect, even if none of its duties is promised.
+"""A check that an adapter declares must have an effect, even if none of its duties is promised.
 
-If the runs so far have neglected one of a feature's duties, the feature gets a trial in a cluster without faults. If it
-has no effect even there, the duty counts as promised in that trial. Reads need no trial: every recovery demands one.
+If the runs so far have neglected one of a check's duties, the check gets a schedule in a cluster without faults. If it
+has no effect even there, the duty counts as promised in that schedule. Reads need no schedule: every liveness test
+demands one.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -15,20 +16,20 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties import elections, requests, timers, transfers
 from raftproof.judging.adapter.duties.definition import Duty
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.replay import END_OF_RUN, Schedule
 from raftproof.judging.adapter.schedules.macro_steps import commits_write, complete, deliver_until_quiet
 
-TRIAL_ROUNDS = 9
-"""A feature gets this many heartbeat intervals to take effect, which is just short of the assumed election timeout."""
+WAITING_ROUNDS = 9
+"""A check gets this many heartbeat intervals to take effect, which is just short of the assumed election timeout."""
 
 
 def pass_time(cluster: AdapterCluster) -> None:
     schedule = fair_schedule(cluster, down=())
-    for _ in range(TRIAL_ROUNDS):
-        if schedule.is_recovery_owed():
+    for _ in range(WAITING_ROUNDS):
+        if schedule.is_progress_required():
             schedule.run_round()
 
 
@@ -82,43 +83,43 @@ def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -
     return cluster.running_leaders() == [leader]
 
 
-class DeclaredFeature(NamedTuple):
-    """A capability, the duties that describe it, and a trial that returns whether it has an effect."""
+class CapabilityCheck(NamedTuple):
+    """A capability, the duties that describe it, and a schedule that returns whether it has an effect."""
 
     capability: str
     duties: tuple[Duty, ...]
     has_effect: Callable[[AdapterCluster, str, str], bool]
 
 
-FEATURES = (
-    DeclaredFeature(
+CAPABILITY_CHECKS = (
+    CapabilityCheck(
         "pre_vote", (elections.ask_before_a_new_term, elections.wait_for_pre_votes), keeps_term_without_pre_votes
     ),
-    DeclaredFeature("change", (requests.accept_a_change,), accepts_a_change),
-    DeclaredFeature("learners", (requests.accept_a_change,), accepts_a_learner),
-    DeclaredFeature("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
-    DeclaredFeature("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
-    DeclaredFeature("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
+    CapabilityCheck("change", (requests.accept_a_change,), accepts_a_change),
+    CapabilityCheck("learners", (requests.accept_a_change,), accepts_a_learner),
+    CapabilityCheck("transfer", (transfers.start_a_transfer, transfers.take_over), hands_over),
+    CapabilityCheck("check_quorum", (timers.step_down_without_a_quorum,), steps_down),
+    CapabilityCheck("hears_leader", (elections.ignore_disruptive_servers,), withstands_a_campaign),
 )
 
 
-def suspect_features(can: Collection[str], counts: DutyCounts) -> tuple[DeclaredFeature, ...]:
-    """Return the declared features with a duty that was neglected while it was not promised."""
-    declared = (feature for feature in FEATURES if feature.capability in can)
-    return tuple(feature for feature in declared if any(counts[duty.name, False, False] for duty in feature.duties))
+def suspect_features(can: Collection[str], counts: DutyCounts) -> tuple[CapabilityCheck, ...]:
+    """Return the declared checks with a duty that was neglected while it was not promised."""
+    declared = (check for check in CAPABILITY_CHECKS if check.capability in can)
+    return tuple(check for check in declared if any(counts[duty.name, False, False] for duty in check.duties))
 
 
-def failed_trials(
-    adapter: Adapter, setup: ClusterSetup, can: Collection[str], features: Collection[DeclaredFeature]
+def run_capability_checks(
+    adapter: Adapter, setup: ClusterSetup, can: Collection[str], checks: Collection[CapabilityCheck]
 ) -> Iterator[Schedule]:
-    """Yield the schedule of each trial in which a feature has no effect. Its setup promises the feature's duties."""
+    """Yield the schedule of each schedule in which a check has no effect. Its setup promises the check's duties."""
     options = ClusterOptions(pre_vote="pre_vote" in can)
-    for feature in features:
-        promises = tuple(duty.name for duty in feature.duties)
-        sized = setup.resized(3, spares=int(requests.accept_a_change in feature.duties))
+    for check in checks:
+        promises = tuple(duty.name for duty in check.duties)
+        sized = setup.resized(3, spares=int(requests.accept_a_change in check.duties))
         with suppress(*END_OF_RUN):
             cluster = AdapterCluster(adapter, sized._replace(options=options, promises=promises), "nothing")
-            recover(cluster, patience=2, tests_leader=False)
+            run_liveness_test(cluster, patience=2, tests_leader=False)
             for leader in cluster.running_leaders()[:1]:
-                if not feature.has_effect(cluster, leader, min(set(sized.members) - {leader})):
+                if not check.has_effect(cluster, leader, min(set(sized.members) - {leader})):
                     yield Schedule(cluster.setup, tuple(cluster.events))

@@ -24,13 +24,13 @@ from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.trace.guards import UNCONFIRMED_READ
 
-RECOVERY_SHARE = 0.15
+LIVENESS_SHARE = 0.15
 SEARCH_SHARE = 0.4
-"""Relative to a batch's budget: the requests for recoveries after deviations, and for the search after unsafe ones."""
+"""The shares of a batch's budget for liveness tests after deviations, and for the search after unsafe deviations."""
 
-SECOND_LOOK_SHARE = 0.1
+RECHECK_SHARE = 0.1
 
-MIN_RECOVERY_REQUESTS = 600
+MIN_LIVENESS_REQUESTS = 600
 
 FIRST_SEARCH_REQUESTS = 2_500
 """At least this many follow a new deviation, which may not occur again, unless it has already led to a violation."""
@@ -39,10 +39,10 @@ MAX_SEARCH_STARTS = 6
 MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 
-def take_second_looks(runs: RunCollector) -> None:
+def recheck_known_faults(runs: RunCollector) -> None:
     """Repeat runs that look like a known finding without its ingredients, which they may have by coincidence."""
-    budget = (1 + SECOND_LOOK_SHARE) * runs.result.cost
-    rarest_first = sorted(runs.second_looks.values(), key=len)
+    budget = (1 + RECHECK_SHARE) * runs.result.cost
+    rarest_first = sorted(runs.rechecks.values(), key=len)
     for schedules in filter(None, chain(*zip_longest(*rarest_first))):
         if not runs.may_go_on(budget):
             return
@@ -51,14 +51,14 @@ def take_second_looks(runs: RunCollector) -> None:
                 runs.confirm_and_add(replay(runs.adapter, schedule, patience=1))
 
 
-def recover_after_deviations(runs: RunCollector) -> None:
-    budget = runs.result.cost + max(MIN_RECOVERY_REQUESTS, RECOVERY_SHARE * runs.batch.requests)
+def check_liveness_after_deviations(runs: RunCollector) -> None:
+    budget = runs.result.cost + max(MIN_LIVENESS_REQUESTS, LIVENESS_SHARE * runs.batch.requests)
     # A rare neglect is more likely to be a bug than one that is part of the library's design.
     rarest = sorted(runs.after_notes, key=lambda duty: runs.result.duties[duty, False, False])
     for schedule in [*runs.after_deviations, *(schedule for duty in rarest for schedule in runs.after_notes[duty])]:
         if not runs.may_go_on(budget):
             return
-        runs.result.recoveries += 1
+        runs.result.liveness_tests += 1
         runs.confirm_and_add(replay(runs.adapter, schedule, "properties", patience=1))
 
 

@@ -25,7 +25,7 @@ SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "unjud
 
 
 class Knowledge(NamedTuple):
-    """The results of earlier rounds."""
+    """The results of earlier iterations."""
 
     suspects: frozenset[Suspect]
     """The reduced tapes whose suspicions the oracle has confirmed."""
@@ -57,7 +57,7 @@ class BatchResult:
     """The results of a batch, or of several batches of one part.
 
     Attributes:
-        steps: The judged steps. In replays for a recovery, only the properties are checked.
+        steps: The judged steps. In replays for a liveness test, only the properties are checked.
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         played_steps: The steps that the adapter has played by itself, in `played_tapes` and to reduce suspicious ones.
         hangs: The number of played tapes to which the adapter has not responded.
@@ -81,7 +81,7 @@ class BatchResult:
     steps: int = 0
     runs: int = 0
     abandoned_runs: int = 0
-    recoveries: int = 0
+    liveness_tests: int = 0
     played_tapes: int = 0
     played_steps: int = 0
     hangs: int = 0

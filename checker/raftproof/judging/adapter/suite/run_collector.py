@@ -11,7 +11,7 @@ from raftproof.judging.adapter.baseline.file_format import is_accepted
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.coverage.inputs import count_inputs
 from raftproof.judging.adapter.liveness import live_sets
-from raftproof.judging.adapter.liveness.neglected_duties import DUTIES_OF_A_RECOVERY
+from raftproof.judging.adapter.liveness.neglected_duties import LIVENESS_DUTIES
 from raftproof.judging.adapter.protocol import Adapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, Signature
@@ -29,10 +29,10 @@ from raftproof.judging.adapter.suite.triage import MAX_VARIANTS
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 from raftproof.judging.trace.validator import TraceValidator
 
-MAX_RECOVERIES_AFTER_DEVIATION = 3
+MAX_LIVENESS_TESTS_PER_DEVIATION = 3
 """For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""
 
-SECOND_LOOKS = 4
+RECHECKS = 4
 """For each known or shrunk finding, a batch keeps this many matching runs, to repeat them with fewer ingredients."""
 
 REQUESTS_PER_PROGRESS = 500
@@ -60,9 +60,9 @@ class RunCollector:
     Attributes:
         found_by: The part of the suite that gets the credit for the faults.
         has_violation: Whether a run has shown a violation that the baseline does not list.
-        second_looks: For each known or shrunk finding, some matching runs, each without one of its ingredients.
-        after_deviations: The recoveries that test whether the deviations so far can stop the cluster.
-        after_notes: Likewise, the recoveries for each neglected duty that is not promised.
+        rechecks: For each known or shrunk finding, some matching runs, each without one of its ingredients.
+        after_deviations: The liveness tests that test whether the deviations so far can stop the cluster.
+        after_notes: Likewise, the liveness tests for each neglected duty that is not promised.
         unsafe_starts: The simplest schedule and its rank, for each unsafe guard and the members with which it was
             false.
         harmful_guards: The guards that were false in a run with a safety violation.
@@ -74,7 +74,7 @@ class RunCollector:
         self.adapter = CountingAdapter(adapter, self.result, while_busy)
         self.rng = Rng(batch.seed)
         self.found_by = str(batch.part)
-        self.second_looks: dict[FaultPattern, list[list[Schedule]]] = defaultdict(list)
+        self.rechecks: dict[FaultPattern, list[list[Schedule]]] = defaultdict(list)
         self.after_deviations: list[Schedule] = []
         self.unsafe_starts: dict[tuple[str, str, Hashable], tuple[tuple[int, int], Schedule]] = {}
         self.harmful_guards: set[str] = set()
@@ -109,9 +109,9 @@ class RunCollector:
         self.confirm_and_add(run)
 
     def confirm_and_add(self, run: FinishedRun) -> None:
-        """Collect a run that may have taken a shortcut: a short recovery, or no comparison with the specification.
+        """Collect a run that may have taken a shortcut: a short liveness test, or no comparison with the specification.
 
-        If such a run ends in a violation that may be new, it is repeated without the shortcut. A long recovery is
+        If such a run ends in a violation that may be new, it is repeated without the shortcut. A long liveness test is
         expensive, so the suite first gathers the stalls of all batches.
         """
         symptom = violation_symptom(run)
@@ -152,7 +152,7 @@ class RunCollector:
             if known := fault.pattern.find_match(self.batch.knowledge.known):
                 self.result.matches[known] += 1
                 self.result.shortened_runs += symptom.kind in ("safety", "panic")
-                self._keep_for_second_look(fault, known)
+                self._keep_for_recheck(fault, known)
                 continue
             if symptom.deviation:
                 self._prepare_escalation(fault, unsafe)
@@ -160,7 +160,7 @@ class RunCollector:
                     continue
             self._add_new(fault, is_confirmed or symptom.kind != "stall")
 
-    def add_with_second_looks(self, run: FinishedRun) -> None:
+    def add_with_rechecks(self, run: FinishedRun) -> None:
         """Collect a replay, and each plainer run that shows a new fault. The replay does not count as a match."""
         self._add_steps(run)
         for fault in new_faults_in(run, self.batch.accepted, self.batch.knowledge.known):
@@ -175,7 +175,7 @@ class RunCollector:
         if symptom.kind == "safety":
             self.harmful_guards |= pattern.cause
         if shrunk := pattern.find_match(self.batch.knowledge.shrunk):
-            self._keep_for_second_look(fault, shrunk)
+            self._keep_for_recheck(fault, shrunk)
         elif not is_confirmed:
             self.result.suspected_stalls.append(SuspectedStall(pattern, fault.run.schedule, self.found_by))
         else:
@@ -185,16 +185,16 @@ class RunCollector:
                     kept.append(candidate)
             self._faults[pattern.signature] = kept[: 1 if symptom.deviation else MAX_VARIANTS]
 
-    def _keep_for_second_look(self, fault: ObservedFault, match: FaultPattern) -> None:
-        if len(self.second_looks[match]) < SECOND_LOOKS:
-            self.second_looks[match].append(fault.schedules_without(match.needs))
+    def _keep_for_recheck(self, fault: ObservedFault, match: FaultPattern) -> None:
+        if len(self.rechecks[match]) < RECHECKS:
+            self.rechecks[match].append(fault.schedules_without(match.needs))
 
     def _prepare_escalation(self, fault: ObservedFault, unsafe: set[str]) -> None:
         """Keep the schedules that may turn a deviation into a violation. `unsafe` gathers the run's unsafe guards."""
         cluster, requirement = fault.run.cluster, fault.symptom.requirement
         self._escalated[fault.symptom] += 1
-        if self._escalated[fault.symptom] <= MAX_RECOVERIES_AFTER_DEVIATION:
-            self.after_deviations += recoveries_after(cluster, fault.length, requirement)
+        if self._escalated[fault.symptom] <= MAX_LIVENESS_TESTS_PER_DEVIATION:
+            self.after_deviations += liveness_tests_after(cluster, fault.length, requirement)
         if self.result.examples[requirement].is_unsafe:
             unsafe.add(requirement)
             for symptom, length in deviation_symptoms(cluster):
@@ -215,11 +215,11 @@ class RunCollector:
         self._note_unpromised(cluster)
 
     def _note_unpromised(self, cluster: AdapterCluster) -> None:
-        """Keep the first neglect of each duty that is not promised, but that a recovery may need."""
+        """Keep the first neglect of each duty that is not promised, but that a liveness test may need."""
         for neglect in cluster.duties.neglects:
             name = neglect.duty.name
-            if not neglect.is_promised and neglect.duty in DUTIES_OF_A_RECOVERY and name not in self.after_notes:
-                self.after_notes[name] = recoveries_after(cluster, neglect.position + 1, name)
+            if not neglect.is_promised and neglect.duty in LIVENESS_DUTIES and name not in self.after_notes:
+                self.after_notes[name] = liveness_tests_after(cluster, neglect.position + 1, name)
 
     def add_unsafe_start(self, guard: str, unsafe: set[str], cluster: AdapterCluster, length: int) -> None:
         """Keep a run up to an unsafe deviation, unless it has all ingredients of a known violation of that guard."""
@@ -237,11 +237,11 @@ class RunCollector:
             self.unsafe_starts[key] = rank, Schedule(cluster.setup, tuple(cluster.events[:length]))
 
 
-def recoveries_after(cluster: AdapterCluster, length: int, requirement: str) -> list[Schedule]:
-    """Return the recoveries that test whether a deviation in the first `length` events can stop the cluster.
+def liveness_tests_after(cluster: AdapterCluster, length: int, requirement: str) -> list[Schedule]:
+    """Return the liveness tests that test whether a deviation in the first `length` events can stop the cluster.
 
-    Other servers make up for a neglected duty. So its recovery has only a quorum that needs the negligent server, and
-    begins also just before the neglect, so that the duty can fall due again.
+    Other servers make up for a neglected duty. So its liveness test has only a quorum that needs the negligent server,
+    and begins also just before the neglect, so that the duty can fall due again.
     """
     events = tuple(cluster.events[:length])
     schedules = [Schedule(cluster.setup, events, ())]

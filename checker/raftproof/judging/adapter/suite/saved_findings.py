@@ -40,7 +40,7 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
         run = replay(runs.adapter, schedule)
     except UnsupportedSetupError as error:
         return EarlierFinding(path, saved, problem=error.reason)
-    runs.add_with_second_looks(run)
+    runs.add_with_rechecks(run)
     # The file of a deviation names the action of its guard.
     deviations = (deviation for of_step in run.cluster.step_deviations.values() for deviation in of_step)
     rules = {
@@ -63,7 +63,7 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
 
 
 def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
-    """Return whether a known violation has ended a run before its last event, or before the end of its recovery."""
+    """Return whether a violation that the baseline lists has ended the replay before its schedule was finished."""
     if run.cluster.violation is None or run.stall or runs.is_new(next(faults_in(run))):
         return False
     return schedule.down is not None or any(event.number >= run.cluster.next_number for event in schedule.events)

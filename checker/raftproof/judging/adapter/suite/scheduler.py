@@ -1,8 +1,8 @@
 """The suite: test the adapter, then run batches of all parts within one budget, and add up their results.
 
-The batches run in rounds, and new failures are shrunk after each round. A batch sees the results of earlier rounds, but
-no results from its own round. The overall result is therefore the same with any number of workers, unless the suite
-ends early.
+The batches run in iterations, and new failures are shrunk after each iteration. A batch sees the results of earlier
+iterations, but no results from its own iteration. The overall result is therefore the same with any number of workers,
+unless the suite ends early.
 """
 
 import time
@@ -33,15 +33,15 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
 from raftproof.judging.adapter.suite.batch_kinds import (
+    CapabilityPart,
     ConfirmingPart,
-    FeaturePart,
-    ProbePart,
     ReplayPart,
+    ShortScriptsPart,
     ShrinkingPart,
     SuitePart,
     TapePart,
-    probe_parts,
     script_parts,
+    short_script_parts,
     tape_parts,
 )
 from raftproof.judging.adapter.suite.batches import BatchRunner
@@ -61,14 +61,14 @@ Method = Literal["self-check", "scripts", "random", "ticks"]
 METHODS: tuple[Method, ...] = get_args(Method)
 
 REQUESTS = 900_000
-"""The default budget: for runs and recoveries. A step in a kit counts as a part of a request."""
+"""The default budget: for runs and liveness tests. A step in a kit counts as a part of a request."""
 
-ROUND_REQUESTS = (30_000, 60_000, 120_000)
-"""The requests of the first rounds. A small first round shows shallow bugs soon."""
+ITERATION_REQUESTS = (30_000, 60_000, 120_000)
+"""The requests of the first iterations. A small first iteration shows shallow bugs soon."""
 
-MAX_ROUNDS = 40
-MAX_ROUND_REQUESTS = 1_000_000
-"""Later rounds are like the last of the first rounds, or larger with a large effort, so that more workers are busy."""
+MAX_ITERATIONS = 40
+MAX_ITERATION_REQUESTS = 1_000_000
+"""With a large effort, iterations grow up to this many requests, so that more workers are busy."""
 
 BATCH_REQUESTS = 10_000
 TICKS_EVERY = 4
@@ -88,9 +88,9 @@ MAX_SHRINK_REQUESTS = 40_000
 FAIL_FAST = "--fail-fast"
 
 SCRIPT_REQUESTS = 600
-"""For the recoveries from the states of a script."""
+"""For the liveness tests from the states of a script."""
 
-PROBE_BATCHES_PER_ROUND = 4
+SCRIPT_BATCHES_PER_ITERATION = 4
 
 
 @dataclass(frozen=True)
@@ -125,8 +125,9 @@ class AdapterSuite:
 
     Attributes:
         questions: The answers of the self-check.
-        results: The results of the finished batches, in the order of the plan. After each round, those of the probes
-            and of each kind of tapes are added up, so that a long run needs no more memory than a short one.
+        results: The results of the finished batches, in the order of the plan. After each iteration, those of the
+            short_scripts and of each kind of tapes are added up, so that a long run needs no more memory than a short
+            one.
         restored_features: The number of features in the corpus from which the suite has continued.
         entries: The known findings of the baseline that have been replayed.
         earlier: The findings of earlier runs that have been replayed.
@@ -181,7 +182,7 @@ class AdapterSuite:
         return merge_findings(shrunk if has_answer else self.triage.reproductions)
 
     def run(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None = None) -> None:
-        """`checkpoint` gets the corpus after each round of tapes."""
+        """`checkpoint` gets the corpus after each iteration of tapes."""
         try:
             if self.plan.baseline.known or self.plan.earlier:
                 self._replay_findings()
@@ -197,7 +198,7 @@ class AdapterSuite:
             self._confirm_last_stalls()
 
     def _confirm_last_stalls(self) -> None:
-        """If the suite has ended early, take a few more seconds to keep the stalls of its last round."""
+        """If the suite has ended early, take a few more seconds to keep the stalls of its last iteration."""
         for part in self.triage.stalls_to_confirm():
             self._progress(SuiteProgress("confirming the last stalls; Ctrl-C skips this"))
             batch = self._batch(ConfirmingPart(part.stalls[:1]), seed=0, requests=0)._replace(deadline=None)
@@ -213,7 +214,7 @@ class AdapterSuite:
         self.results.append(runs.result)
         try:
             for run in filter(None, (run for _, run in replayed)):
-                runs.add_with_second_looks(run)
+                runs.add_with_rechecks(run)
             for path, saved in self.plan.earlier.items():
                 if not runs.is_late():
                     self.earlier.append(replay_earlier_finding(runs, path, saved))
@@ -238,17 +239,17 @@ class AdapterSuite:
                 return
 
     def _search(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None) -> None:
-        for parts in self._rounds():
+        for parts in self._iterations():
             if self.early_end:
                 return
-            self._run_round(tasks, parts)
+            self._run_batches(tasks, parts)
             if checkpoint and any(isinstance(part, TapePart) for part, _ in parts):
                 checkpoint(self.corpus)
             if not self.early_end:
-                self._run_round(tasks, [(part, 0) for part in self.triage.stalls_to_confirm()])
+                self._run_batches(tasks, [(part, 0) for part in self.triage.stalls_to_confirm()])
             if not self.early_end:
                 self.triage.suspected_stalls.clear()
-            self._shrink_waiting_faults(tasks, self._left_for_shrinking // 3)  # later rounds find the rare bugs
+            self._shrink_waiting_faults(tasks, self._left_for_shrinking // 3)  # later iterations find the rare bugs
 
     # Shrinking
 
@@ -277,40 +278,42 @@ class AdapterSuite:
 
     def _shrink(self, tasks: Tasks, faults: Sequence[Reproduction], requests: int) -> None:
         parts = [(ShrinkingPart(found), min(MAX_SHRINK_REQUESTS, requests // len(faults))) for found in faults]
-        self._run_round(tasks, parts)
+        self._run_batches(tasks, parts)
 
     # The plan
 
-    def _rounds(self) -> Iterator[list[tuple[SuitePart, int]]]:
-        """Yield the parts of each round, with their budgets."""
+    def _iterations(self) -> Iterator[list[tuple[SuitePart, int]]]:
+        """Yield the parts of each iteration, with their budgets."""
         plan = self.plan
         scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
         parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
-        has_probes = "scripts" in plan.methods
-        probes = iter(probe_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_probes else ())
+        has_scripts = "scripts" in plan.methods
+        short_scripts = iter(
+            short_script_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_scripts else ()
+        )
         for number in count():
-            parts += [(part, SCRIPT_REQUESTS) for part in islice(probes, PROBE_BATCHES_PER_ROUND)]
-            parts += self._sampling(number)
+            parts += [(part, SCRIPT_REQUESTS) for part in islice(short_scripts, SCRIPT_BATCHES_PER_ITERATION)]
+            parts += self._tape_batches(number)
             if not parts:
                 break
             yield parts
             parts = []
         duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
-        if features := suspect_features(self.capabilities.can, duty_counts):
-            yield [(FeaturePart(features, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
+        if checks := suspect_features(self.capabilities.can, duty_counts):
+            yield [(CapabilityPart(checks, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
 
-    def _sampling(self, round_number: int) -> Iterator[tuple[SuitePart, int]]:
-        """Yield the batches of tapes for a round."""
+    def _tape_batches(self, iteration: int) -> Iterator[tuple[SuitePart, int]]:
+        """Yield the batches of tapes for a iteration."""
         budget = REQUESTS * self.plan.effort
         left = budget - self._spent
         tape_results = [result for result in self.results if isinstance(result.part, TapePart)]
         if left < budget / 20 and tape_results:
             return
-        usual = max(ROUND_REQUESTS[-1], min(MAX_ROUND_REQUESTS, budget / MAX_ROUNDS))
+        usual = max(ITERATION_REQUESTS[-1], min(MAX_ITERATION_REQUESTS, budget / MAX_ITERATIONS))
         # With a faulty library, a batch spends more than it was granted, because it follows up its faults.
         overspending = max(1, sum(result.cost for result in tape_results) / max(1, self._granted_to_tapes))
         requests = min(
-            left / overspending, ROUND_REQUESTS[round_number] if round_number < len(ROUND_REQUESTS) else usual
+            left / overspending, ITERATION_REQUESTS[iteration] if iteration < len(ITERATION_REQUESTS) else usual
         )
         self._granted_to_tapes += requests
         # A part that could not begin a run would spend nothing, and so never end.
@@ -320,7 +323,7 @@ class AdapterSuite:
         for number in range(batches if parts else 0):
             yield parts[-1 if number % TICKS_EVERY == 1 else 0], max(1, round(requests / batches))
 
-    # One round
+    # One iteration
 
     def _batch(self, part: SuitePart, seed: int, requests: int) -> SuiteBatch:
         plan = self.plan
@@ -334,7 +337,7 @@ class AdapterSuite:
         corpus = self._corpora.get(str(part))
         return SuiteBatch(part, seed, requests, knowledge, corpus, plan.baseline.accept, plan.fail_fast, plan.deadline)
 
-    def _run_round(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
+    def _run_batches(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
         seeds = (seed_of_walk(self.plan.setup.seed, position) for position in self._positions)
         batches = [self._batch(part, seed, requests) for (part, requests), seed in zip(parts, seeds, strict=False)]
         earlier = list(self.results)
@@ -358,7 +361,7 @@ class AdapterSuite:
             if result.corpus is not None:
                 self._corpora[str(result.part)].merge(result.corpus)
                 result.corpus = None
-            is_repeated = isinstance(result.part, TapePart | ProbePart | ConfirmingPart | ShrinkingPart)
+            is_repeated = isinstance(result.part, TapePart | ShortScriptsPart | ConfirmingPart | ShrinkingPart)
             earlier = next((each for each in kept if is_repeated and str(each.part) == str(result.part)), None)
             if earlier is None:
                 kept.append(result)

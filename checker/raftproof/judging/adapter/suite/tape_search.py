@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import FULL_PATIENCE, LEADER_TEST_CHANCE, recover
+from raftproof.judging.adapter.liveness import FULL_PATIENCE, LEADER_TEST_CHANCE, run_liveness_test
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
 from raftproof.judging.adapter.reproductions.reproduction import ObservedFault, faults_in
@@ -41,11 +41,11 @@ FAMILIAR_SHARE = 0.2
 Until the library is rejected, the oracle judges every tape that resembles none."""
 
 RARE_HITS = 10
-"""A state that tapes have reached this often gets a recovery of its own half of the time."""
+"""A state that tapes have reached this often gets a liveness test of its own half of the time."""
 
 EXAGGERATIONS = 40
 EXAGGERATION_SHARE = 0.2
-"""A slow recovery is often just short of a stall. So the first one in a batch gets this many variants, within this
+"""A slow liveness test is often just short of a stall. So the first one in a batch gets this many variants, within this
 share of the budget."""
 
 
@@ -106,8 +106,8 @@ class TapeSearch:
         with suppress(*END_OF_RUN):
             down = play_with_features(cluster, tape, sightings)
             if down is not None and cluster.violation is None:
-                self._result.recoveries += 1
-                stall = recover(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
+                self._result.liveness_tests += 1
+                stall = run_liveness_test(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
         self._result.cluster_sizes.add(len(tape.setup.members))
         run = FinishedRun(cluster, stall)
         runs.add_run(run)
@@ -115,7 +115,7 @@ class TapeSearch:
         return (run, []) if cluster.violation else (None, list(sightings.values()))
 
     def _play_under_oracle(self) -> None:
-        """Play one tape. Few tapes end in a rare state, so also test the recovery from its rarest state."""
+        """Play one tape. Few tapes end in a rare state, so also test the liveness test from its rarest state."""
         corpus = self._corpus
         tape, since = self._write()
         _, sightings = self._judge(tape)
@@ -124,7 +124,7 @@ class TapeSearch:
         if relations and self._runs.may_go_on(math.inf):
             feature, position, events = min(relations, key=lambda sighting: corpus.hits[sighting.feature])
             if self._runs.rng.chance(RARE_HITS / (RARE_HITS + corpus.hits[feature])):
-                self._judge(self._generator.with_recovery(tape.prefix(position, events)))
+                self._judge(self._generator.with_liveness_test(tape.prefix(position, events)))
 
     def _play_in_kit(self, kit: KitPlayer) -> None:
         result, budget = self._result, self._runs.batch.requests
@@ -161,7 +161,7 @@ class TapeSearch:
         if not (unjudged := corpus.unjudged_inputs()):
             return None
         features = [rng.one_of(unjudged) for _ in range(JUDGING_CANDIDATES)]
-        tapes = [self._generator.with_recovery(corpus.tapes[feature]) for feature in features]
+        tapes = [self._generator.with_liveness_test(corpus.tapes[feature]) for feature in features]
         remaining = set(unjudged)
         gains = [
             ({feature, *remaining.intersection(sighting.feature for sighting in played.features)}, played.steps, tape)
@@ -235,7 +235,7 @@ class TapeSearch:
             reduced = reducer.reduce_fully()
         self._note_suspicious(each for other, each in reducer.by_products.items() if other not in self._raised)
         if is_new or not suspect_of(reduced, suspicion).is_explained_by(self._suspects):
-            # The reduction may have turned a stall into a recovery that is only slow.
+            # The reduction may have turned a stall into a liveness test that is only slow.
             [played] = kit.play([reduced], FULL_PATIENCE, with_events=True)
             is_confirmed = played.suspicion and not played.has_no_response and self._confirm(reduced, played)
             self._note_suspect(suspect_of(reduced if is_confirmed else tape, suspicion))
@@ -244,7 +244,7 @@ class TapeSearch:
         """Replay the events of a suspicious tape under the oracle, and return the violation that ends the run."""
         schedule = played.schedule(tape)
         run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
-        self._result.recoveries += played.down is not None
+        self._result.liveness_tests += played.down is not None
         self._runs.add_run(run)
         fault = next(faults_in(run)) if run.cluster.violation else None
         if played.is_panic:  # a monitor may be wrong, but a panic has happened

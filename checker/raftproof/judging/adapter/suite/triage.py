@@ -25,7 +25,7 @@ class FaultTriage:
     Attributes:
         shrunk: The runs that have been shrunk, as far as their budgets allowed.
         waiting: The shortest of the other runs. None of them matches a shrunk one.
-        suspected_stalls: The stalls of the current round, which have had only a short recovery.
+        suspected_stalls: The stalls of the current iteration, which have had only a short liveness test.
     """
 
     def __init__(self) -> None:

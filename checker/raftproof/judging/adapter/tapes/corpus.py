@@ -35,7 +35,7 @@ TOURNAMENT = 12
 """The rarest of this many random features is continued."""
 
 BASE_COST = 30
-"""The cost of a continuation and its recovery, in operations of a prefix."""
+"""The cost of a continuation and its liveness test, in operations of a prefix."""
 
 
 @dataclass

@@ -129,14 +129,14 @@ class TapeGenerator:
         else:
             setup, operations, since = self._mutate(start)
             operations += self._phase(setup, rng.below(2 << rng.below(4)), is_focused=True)
-        return self.with_recovery(Tape(setup).with_operations(self._respect_leases(operations))), since
+        return self.with_liveness_test(Tape(setup).with_operations(self._respect_leases(operations))), since
 
-    def with_recovery(self, tape: Tape) -> Tape:
-        """Return a tape that continues with nothing but a recovery."""
+    def with_liveness_test(self, tape: Tape) -> Tape:
+        """Return a tape that continues with nothing but a liveness test."""
         rng = self._rng
         down = rng.one_of((0, EVERYONE, EVERYONE, EVERYONE, rng.below(256)))
-        recovery = TapeOperation(Do.RECOVER, rng.below(len(tape.setup.servers)), down, rng.below(2))
-        ending = tape.with_operations([*self._last_events(tape.setup), recovery])
+        liveness_test = TapeOperation(Do.RECOVER, rng.below(len(tape.setup.servers)), down, rng.below(2))
+        ending = tape.with_operations([*self._last_events(tape.setup), liveness_test])
         return tape._replace(code=tape.code + ending.code)
 
     def exaggerate(self, tape: Tape) -> Tape:
@@ -188,7 +188,7 @@ class TapeGenerator:
         return list(TapePhase(setup, self._capabilities.can, self._rng).write(moves, is_focused))
 
     def _last_events(self, setup: ClusterSetup) -> Iterator[TapeOperation]:
-        """Let servers forget something or time out just before the recovery, because many stalls need that.
+        """Let servers forget something or time out just before the liveness test, because many stalls need that.
 
         A crash erases a leader's role and often its commit index, and a compaction the entries that others ask about.
         """

@@ -66,7 +66,7 @@ class TapeInterpreter:
         """Whether the last event has changed its server's term, role, commit index or last index."""
 
     def play(self, tape: Tape) -> tuple[str, ...] | None:
-        """Play a tape up to the first violation. If it asks for a recovery, return the servers that stay down."""
+        """Play a tape up to the first violation. If it asks for a liveness test, return the servers that stay down."""
         messages = self._cluster.messages
         for self.position, operation in enumerate(tape.operations()):
             kind = OperationKind(operation.kind % len(OperationKind))

@@ -1,7 +1,7 @@
 """The request "play", with which an adapter plays tapes in its own process, without a round trip for each step.
 
-A kit watches a tape only with cheap monitors, and with a simplified recovery. What they notice is a *suspicion*, which
-becomes a finding only if the oracle confirms it.
+A kit watches a tape only with cheap monitors, and with a simplified liveness test. What they notice is a *suspicion*,
+which becomes a finding only if the oracle confirms it.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,12 +26,12 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What a kit reports of one tape.
 
     Attributes:
-        steps: The number of events, including those of the recovery.
-        features: The first sighting of each feature before the recovery.
+        steps: The number of events, including those of the liveness test.
+        features: The first sighting of each feature before the liveness test.
         suspicion: What has ended the tape, or "". Equal texts suggest the same bug.
         events: All events, but only if the request has asked for them.
-        recovery_start: The number of events before the recovery, if it has begun.
-        down: If the suspicion is that the recovery stalls, the servers that were down in it.
+        recovery_start: The number of events before the liveness test, if it has begun.
+        down: If the suspicion is that the liveness test stalls, the servers that were down in it.
     """
 
     steps: Count
@@ -54,7 +54,7 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return self.suspicion in (CRASH, HANG)
 
     def schedule(self, tape: Tape) -> Schedule:
-        """Return the events for the oracle, which runs its own recovery instead of one that has stalled."""
+        """Return the events for the oracle, which runs its own liveness test instead of one that has stalled."""
         return Schedule(tape.setup, self.events if self.down is None else self.events[: self.recovery_start], self.down)
 
 
@@ -85,7 +85,7 @@ class KitPlayer:
         self._on_steps = on_steps
 
     def play(self, tapes: Sequence[Tape], patience: int = 1, with_events: bool = False) -> list[PlayedTape]:
-        """Play tapes. `patience` multiplies the rounds of their recoveries. Raises AdapterError.
+        """Play tapes. `patience` multiplies the rounds of their liveness tests. Raises AdapterError.
 
         If the process ends or hangs, the tapes are played one by one in new processes, which shows the guilty tape. The
         results end at a tape that hangs, because each further one might take as long.

@@ -128,17 +128,17 @@ def add_failure(narration: Narration, reason: str) -> None:
 def add_stall(narration: Narration, saved: SavedSchedule) -> None:
     """Mark where the faults end, and the steps that repeat."""
     last = len(saved.steps)
-    recovery_start, loop_start = saved.recovery
+    liveness_test_start, loop_start = saved.liveness_test_positions
     down = [server_phrase(server) for server in saved.down or ()]
     stay = f", but {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
-    recovery = f"Messages in flight are lost. Then the faults end{stay}"
+    end_of_faults = f"Messages in flight are lost. Then the faults end{stay}"
     for number, step in enumerate(narration.steps, narration.skipped):
-        headings = [recovery] * (number == recovery_start) + ["These steps repeat"] * (number == loop_start)
+        headings = [end_of_faults] * (number == liveness_test_start) + ["These steps repeat"] * (number == loop_start)
         step.heading = ". ".join(headings)
         step.repeats = number >= loop_start
     narration.title = f"The cluster stalls: {saved.requirement} is violated"
     narration.violated = saved.requirement
     narration.stay_down = list(saved.down or ())
-    narration.recovery_start = recovery_start - narration.skipped
+    narration.liveness_test_start = liveness_test_start - narration.skipped
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
     narration.explanation = f"{ending}: {saved.reason}."

@@ -191,7 +191,7 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
                 results.push(result);
                 break;
             }
-            let dump = dump::parsed(&format!("{:?}", member.server), &self.library.left_out);
+            let dump = dump::parsed(&format!("{:?}", member.server), &self.library.ignored_fields);
             result["hash"] = dump::hash_of(&dump).into();
             if request.dump {
                 result["dump"] = dump;

@@ -1,6 +1,6 @@
 //! The output of `Debug` as JSON: Rust has no reflection, but this text names every field.
 //!
-//! Nothing of the text is lost, except the fields that are left out, and the order within maps and sets. The audit of
+//! Nothing of the text is lost, except the fields that are ignored, and the order within maps and sets. The audit of
 //! the hashes tests whether that is enough.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,8 +8,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use serde_json::{Map, Value};
 
 /// Return the text of `{:?}` as a tree, without some fields.
-pub(crate) fn parsed(text: &str, left_out: &[&str]) -> Value {
-    let mut parser = Parser { rest: text, left_out };
+pub(crate) fn parsed(text: &str, ignored_fields: &[&str]) -> Value {
+    let mut parser = Parser { rest: text, ignored_fields };
     let mut items = parser.items();
     // A hand-written `Debug` may close more brackets than it opens.
     while !parser.rest.is_empty() {
@@ -40,7 +40,7 @@ pub(crate) const UNREADABLE: &str = "cannot read all of";
 pub(crate) fn require_complete(dump: &Value, name: &str) {
     if let Some(field) = hiding_field(dump, name) {
         panic!(
-            "{UNREADABLE} {field}, because its Debug hides data: if no step depends on it, add the field to left_out"
+            "{UNREADABLE} {field}, because its Debug hides data: if no step depends on it, add the field to ignored_fields"
         );
     }
 }
@@ -59,7 +59,7 @@ pub(crate) fn hash_of(dump: &Value) -> String {
 
 struct Parser<'a> {
     rest: &'a str,
-    left_out: &'a [&'a str],
+    ignored_fields: &'a [&'a str],
 }
 
 impl Parser<'_> {
@@ -112,7 +112,7 @@ impl Parser<'_> {
         for (position, item) in items.into_iter().enumerate() {
             let field = item[0].as_str().and_then(|text| text.split(':').next()).unwrap_or_default();
             let name = format!("{owner}.{field}");
-            if !self.left_out.contains(&name.as_str()) {
+            if !self.ignored_fields.contains(&name.as_str()) {
                 fields.insert(if fields.contains_key(&name) { format!("{name} {position}") } else { name }, item);
             }
         }

@@ -5,9 +5,9 @@ mod changes;
 mod cluster;
 mod dump;
 mod failures;
+mod liveness;
 mod monitors;
 mod play;
-mod recovery;
 mod words;
 mod world;
 
@@ -35,8 +35,8 @@ pub struct Library {
     pub can: Vec<&'static str>,
     /// Requests for which the library has no feature, such as "crash", each with the reason.
     pub unsupported: Vec<(&'static str, &'static str)>,
-    /// The fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
-    pub left_out: Vec<&'static str>,
+    /// The fields that the hash ignores, each as "Type.field": statistics, loggers, random timeouts.
+    pub ignored_fields: Vec<&'static str>,
     /// "duplicating", "unordered" or "fifo".
     pub network: &'static str,
     /// "applied" or "appended": when a membership change counts.
@@ -79,7 +79,7 @@ impl Library {
             name: name.into(),
             can: can.into(),
             unsupported: Vec::new(),
-            left_out: Vec::new(),
+            ignored_fields: Vec::new(),
             network: "duplicating",
             configuration_from: "applied",
             options: Vec::new(),

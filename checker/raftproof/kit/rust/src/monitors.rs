@@ -46,9 +46,9 @@ pub struct Monitors {
     /// The last term in which a transfer was requested.
     pub transfer_term: u64,
     pub is_recovering: bool,
-    /// During a recovery: the leaders that a server has heard, or the followers of a leader.
+    /// During a liveness test: the leaders that a server has heard, or the followers of a leader.
     pub heard: [Set; MAX_SERVERS],
-    /// During a recovery: a bit for each type of message that has arrived.
+    /// During a liveness test: a bit for each type of message that has arrived.
     pub arrived_types: usize,
 
     pub position: u32,
@@ -138,7 +138,7 @@ impl Monitors {
         Ok(())
     }
 
-    /// Keep what a recovery needs to know of a step or, before the recovery, the step's features.
+    /// Keep what a liveness test needs to know of a step or, before the liveness test, the step's features.
     pub fn note_step(
         &mut self,
         server: usize,

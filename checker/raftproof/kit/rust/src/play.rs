@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::cluster::{Member, Request};
 use crate::failures::caught;
-use crate::recovery::{going_down, recover};
+use crate::liveness::{going_down, recover};
 use crate::world::{has, name_of, names_of, Set, Watched, World, ELECTION, MAX_SERVERS};
 use crate::{Library, Server};
 
@@ -73,7 +73,7 @@ pub struct Faults {
     stalled: Set,
     lagging: Set,
     pub hearing: Set,
-    /// The servers that take no part in the recovery.
+    /// The servers that take no part in the liveness test.
     pub absent: Set,
 }
 

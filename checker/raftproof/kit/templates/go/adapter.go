@@ -23,7 +23,7 @@ func main() {
 		Can:  []string{"run", "crash_after", "batch"},
 		// Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
 		// step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
-		LeftOut: []string{},
+		IgnoredFields: []string{},
 	})
 }
 

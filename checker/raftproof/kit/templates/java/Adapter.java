@@ -15,8 +15,8 @@ public final class Adapter extends Server implements Raft.Io {
         var can = List.of("run", "crash_after", "batch");
         // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
         // step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
-        var leftOut = List.<String>of();
-        new Cluster(new Cluster.Library("tiny Raft in Java", "duplicating", "applied", can, leftOut, Adapter::new))
+        var ignoredFields = List.<String>of();
+        new Cluster(new Cluster.Library("tiny Raft in Java", "duplicating", "applied", can, ignoredFields, Adapter::new))
                 .serve();
     }
 

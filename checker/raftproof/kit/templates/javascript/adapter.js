@@ -90,5 +90,5 @@ serve({
   options: { max_entries: [64, 1, 2] },
   // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
   // step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
-  leftOut: [],
+  ignoredFields: [],
 });

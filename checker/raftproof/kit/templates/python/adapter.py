@@ -20,7 +20,7 @@ class Adapter(Server):
     declared_options: ClassVar = {"max_entries": (64, 1, 2)}
     # Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
     # step depends on them, such as "Raft.logger" or "Raft.random_timeout".
-    left_out = ()
+    ignored_fields = ()
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)

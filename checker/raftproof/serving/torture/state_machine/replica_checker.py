@@ -65,7 +65,7 @@ def class_attributes(machine: object, dumper: Dumper) -> dict[str, bytes]:
     for cls in type(machine).__mro__[:-1]:
         for name, value in vars(cls).items():
             is_data = not (name.startswith("__") or callable(value) or hasattr(value, "__get__"))
-            if is_data and not dumper.is_left_out(type(machine), name):
+            if is_data and not dumper.is_ignored(type(machine), name):
                 with suppress(TypeError):
                     attributes[f"{cls.__name__}.{name}"] = dumper.text(value)
     return attributes

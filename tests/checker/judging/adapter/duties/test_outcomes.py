@@ -12,7 +12,7 @@ from raftproof.common.errors import UsageError
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.judging.adapter.api import write_baseline
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import QueuedServer
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
@@ -23,7 +23,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     complete_writes,
     deliver_until_quiet,
 )
-from raftproof.judging.adapter.suite.run_collector import recoveries_after
+from raftproof.judging.adapter.suite.run_collector import liveness_tests_after
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.text import report_text
@@ -105,7 +105,7 @@ def test_a_baseline_or_its_name_accepts_a_neglect(tmp_path: Path) -> None:
         replay_schedule(adapter, saved, allow=["forward-write"])
 
 
-def test_a_recovery_that_needs_the_negligent_server_stalls_with_the_duty_as_its_cause() -> None:
+def test_a_liveness_test_that_needs_the_negligent_server_stalls_with_the_duty_as_its_cause() -> None:
     adapter = VARIANTS["back-off"]
     cluster = led_by_1(adapter)
     assert commits_write(cluster, "1", "12")
@@ -113,7 +113,7 @@ def test_a_recovery_that_needs_the_negligent_server_stalls_with_the_duty_as_its_
     assert campaign(cluster, "2", "123")
     assert commits_write(cluster, "2", "123")
     neglect = cluster.duties.neglects[0]
-    _, aimed, _ = recoveries_after(cluster, neglect.position + 1, "back-off")
+    _, aimed, _ = liveness_tests_after(cluster, neglect.position + 1, "back-off")
     assert aimed.down == ("1",)
     finding = replayed(adapter, aimed).findings[0]
     assert (finding.kind, finding.main.guards) == ("stall", {"back-off"})
@@ -142,15 +142,15 @@ def test_a_refused_read_is_not_lost(reports_refusal: bool, neglects: list[str]) 
     cluster = AdapterCluster(adapter_of(RefusesEarlyReads, reports_refusal=reports_refusal), ClusterSetup())
     campaign(cluster, "1", "123")
     cluster.execute_at("read", "1")
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert neglected(cluster) == neglects
 
 
 @pytest.mark.parametrize("lagging_apply", [False, True])
-def test_a_lost_read_is_overdue_before_the_recovery_sends_its_own(lagging_apply: bool) -> None:
+def test_a_lost_read_is_overdue_before_the_liveness_test_sends_its_own(lagging_apply: bool) -> None:
     cluster = led_by_1(ReferenceAdapter(ForgetsReads), lagging_apply=lagging_apply)
     cluster.execute_at("read", "1")
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert neglected(cluster) == ["serve-reads"]
 
 
@@ -163,7 +163,7 @@ def test_a_read_waits_for_a_lagging_state_machine() -> None:
         cluster.execute_at("heartbeat", "1")
         commits_write(cluster, "1", "123")
     assert cluster.duties.has_open_requests("1")
-    assert (recover(cluster), neglected(cluster)) == (None, [])
+    assert (run_liveness_test(cluster), neglected(cluster)) == (None, [])
 
 
 class DropsHeldMessages(QueuedServer):
@@ -231,7 +231,7 @@ def test_a_busy_disk_is_no_reason_to_lose_a_request(request_kind: Any, duty: str
     cluster = led_by_1(adapter_of(IgnoresRequestsWhileWriting), pending_writes=True)
     cluster.execute_at("propose", "1")
     cluster.execute_at(request_kind, "1")
-    assert recover(cluster, tests_leader=False) is None
+    assert run_liveness_test(cluster, tests_leader=False) is None
     assert duty in neglected(cluster)
 
 
@@ -253,7 +253,7 @@ class AppendsAtHeartbeats(ReferenceServer):
 
 def test_a_leader_may_batch_writes_until_its_next_heartbeat() -> None:
     cluster = AdapterCluster(adapter_of(AppendsAtHeartbeats), ClusterSetup())
-    assert (recover(cluster), neglected(cluster)) == (None, [])
+    assert (run_liveness_test(cluster), neglected(cluster)) == (None, [])
     assert cluster.duties.counts["append-writes", True, True] > 0
 
 
@@ -270,11 +270,11 @@ class AppendsNoOpsForVoters(ReferenceServer):
 @pytest.mark.parametrize(("member", "to"), [("2", "removed"), ("4", "voter")])
 def test_an_empty_entry_is_no_membership_change(member: str, to: str) -> None:
     cluster = AdapterCluster(adapter_of(AppendsNoOpsForVoters), ClusterSetup().resized(3, 1))
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     cluster.execute_at("change", "1", member="4", to="learner")
-    assert recover(cluster, tests_leader=False) is None
+    assert run_liveness_test(cluster, tests_leader=False) is None
     cluster.execute_at("change", "1", member=member, to=to)
-    assert (recover(cluster, tests_leader=False), neglected(cluster)) == (None, ["accept-a-change"])
+    assert (run_liveness_test(cluster, tests_leader=False), neglected(cluster)) == (None, ["accept-a-change"])
 
 
 class AsksForPreVotesAtTransfers(Raft):
@@ -284,7 +284,7 @@ class AsksForPreVotesAtTransfers(Raft):
 
 def test_a_successor_that_asks_for_pre_votes_is_not_elected() -> None:
     cluster = AdapterCluster(ReferenceAdapter(AsksForPreVotesAtTransfers), ClusterSetup(options=ClusterOptions(True)))
-    stall = recover(cluster)
+    stall = run_liveness_test(cluster)
     assert (stall.goal, stall.cause.duty.name) == ("transfer", "take-over")
 
 
@@ -302,7 +302,7 @@ def test_an_unrelated_neglect_is_not_the_cause_of_a_stall() -> None:
         return {"steps": []} if request["do"] in ("heartbeat", "read") else ask(request)
 
     cluster = AdapterCluster(Changed(change), ClusterSetup())
-    stall = recover(cluster, patience=1)
+    stall = run_liveness_test(cluster, patience=1)
     assert "send-heartbeats" in neglected(cluster)
     assert (stall.goal, stall.cause) == ("read", None)
 

@@ -12,7 +12,7 @@ from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.judging.adapter.suite.capability_checks import FEATURES, failed_trials
+from raftproof.judging.adapter.suite.capability_checks import CAPABILITY_CHECKS, run_capability_checks
 from raftproof.judging.findings.symptoms import DeviationKind
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.duties import promises_text
@@ -22,7 +22,9 @@ from tests.checker.judging.adapter.adapters import replayed, sampled, schedule_o
 from tests.checker.judging.adapter.duties.variants import VARIANTS, SkipsPreVote, adapter_of
 from tests.support.seeds import discover
 
-FEATURE_DUTIES = sorted({duty.name for feature in FEATURES for duty in feature.duties} - {"wait-for-pre-votes"})
+FEATURE_DUTIES = sorted(
+    {duty.name for feature in CAPABILITY_CHECKS for duty in feature.duties} - {"wait-for-pre-votes"}
+)
 """The variant for wait-for-pre-votes merely counts old grants, so its PreVote still has an effect."""
 
 
@@ -44,10 +46,10 @@ def test_a_neglect_is_a_note_and_is_not_offered_as_a_promise() -> None:
 
 
 @pytest.mark.parametrize("duty", [None, *FEATURE_DUTIES])
-def test_only_a_dead_feature_fails_its_trial(duty: str | None) -> None:
+def test_only_a_dead_feature_fails_its_check(duty: str | None) -> None:
     adapter = WithoutPromises(VARIANTS[duty] if duty else ReferenceAdapter())
-    trials = list(failed_trials(adapter, ClusterSetup(), capabilities_of(adapter).can, FEATURES))
-    findings = [finding for trial in trials for finding in replayed(adapter, trial).findings]
+    schedules = list(run_capability_checks(adapter, ClusterSetup(), capabilities_of(adapter).can, CAPABILITY_CHECKS))
+    findings = [finding for schedule in schedules for finding in replayed(adapter, schedule).findings]
     assert {finding.requirement for finding in findings} == {duty} - {None}
     assert all(replay_schedule(adapter, finding.main.saved).verdict == "deviates" for finding in findings)
 

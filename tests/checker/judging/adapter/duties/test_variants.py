@@ -18,7 +18,7 @@ SHORT_RUNS = {
     "apply-changes-before-campaigning": ("scripts", 0.05),
     **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate", "transfer-only-to-voters"), ("scripts", 0.2)),
 }
-"""The method and the effort for the duties that a few probes do not make fall due."""
+"""The method and the effort for the duties that a few short scripts do not make fall due."""
 
 
 def short_run(name: str, seed: int) -> AdapterJudgement:
@@ -41,6 +41,6 @@ def test_a_short_run_reports_the_neglect(name: str) -> None:
 
 
 @pytest.mark.thorough
-def test_all_duties_fall_due_in_the_probes_and_a_correct_server_meets_them() -> None:
+def test_all_duties_fall_due_in_the_short_scripts_and_a_correct_server_meets_them() -> None:
     judgement = judge_adapter(adapter_of(ConductsTransfers), only=["scripts"], effort=0.4)
     assert (judgement.findings, judgement.idle_duties) == ((), ())

@@ -22,10 +22,10 @@ def open_condition_of(server: type[ReferenceServer], bounds: Bounds) -> tuple[st
 
 
 class WithoutCommitIndex(ReferenceServer):
-    left_out = ("ServerState.commit_index", "WithoutCommitIndex.machine")
+    ignored_fields = ("ServerState.commit_index", "WithoutCommitIndex.machine")
 
 
-def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
+def test_a_reported_field_that_is_ignored_is_noticed_at_once() -> None:
     limit, text = open_condition_of(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
     assert limit == "states with equal hashes behave differently"
     assert "end with different terms, votes, roles, logs or commit indexes" in text
@@ -38,7 +38,7 @@ def test_the_judge_does_not_depend_on_the_hash() -> None:
 class HidesABug(ReferenceServer):
     """It fails at the third copy of a message, and the hash does not count the copies."""
 
-    left_out = ("HidesABug.received",)
+    ignored_fields = ("HidesABug.received",)
 
     def start(self) -> None:
         super().start()

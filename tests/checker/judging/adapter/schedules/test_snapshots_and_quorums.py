@@ -1,4 +1,4 @@
-"""The scenarios reject the mutants that random runs rarely reach, with any seed and effort."""
+"""These scripts reject the mutants that random runs rarely reach, with any seed and effort."""
 
 from typing import Any
 
@@ -16,8 +16,8 @@ def without_other_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.judging.adapter.suite.batch_kinds.SCRIPTS", {})
 
 
-def by_scenarios(adapter: Adapter, servers: int | None = None) -> AdapterJudgement:
-    """The effort is too small for any other probe."""
+def by_scripts(adapter: Adapter, servers: int | None = None) -> AdapterJudgement:
+    """The effort is too small for any other script."""
     return judge_adapter(adapter, only=["scripts"], servers=servers, effort=0.00001, fail_fast=True)
 
 
@@ -39,20 +39,20 @@ def by_scenarios(adapter: Adapter, servers: int | None = None) -> AdapterJudgeme
         thorough("write-hides-pending-change", 3),
     ],
 )
-def test_a_scenario_rejects_a_mutant(name: str, servers: int) -> None:
-    judgement = by_scenarios(mutant(name), servers)
+def test_a_script_rejects_a_mutant(name: str, servers: int) -> None:
+    judgement = by_scripts(mutant(name), servers)
     assert judgement.verdict == "reject", str(judgement)
 
 
-def test_the_reference_passes_all_scenarios() -> None:
-    judgement = by_scenarios(ReferenceAdapter())
+def test_the_reference_passes_all_scripts() -> None:
+    judgement = by_scripts(ReferenceAdapter())
     assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3, 5, 7})
 
 
-def test_a_refused_cluster_size_skips_only_its_scenarios() -> None:
+def test_a_refused_cluster_size_skips_only_its_scripts() -> None:
     def refuse_some_sizes(request: Any, ask: Ask) -> Any:
         return {"unsupported": "too many servers"} if len(request.get("servers", ())) > 3 else ask(request)
 
-    judgement = by_scenarios(Changed(refuse_some_sizes))
+    judgement = by_scripts(Changed(refuse_some_sizes))
     assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3})
-    assert not any("probes" in part for part in map(str, judgement.skipped))
+    assert not any("short scripts" in part for part in map(str, judgement.skipped))

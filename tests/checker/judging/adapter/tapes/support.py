@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from raftimpl.core.raft import Raft
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import MODES, ClusterOptions, ClusterSetup, DeclaredOptions
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
@@ -74,7 +74,7 @@ class PlayingAdapter(Cluster):
         sightings: dict[int, Sighting] = {}
         down = play_with_features(cluster, tape, sightings)
         start = len(cluster.executed)
-        stall = recover(cluster, down, patience, tests_leader=False) if down is not None else None
+        stall = run_liveness_test(cluster, down, patience, tests_leader=False) if down is not None else None
         failure = stall.goal if stall else cluster.violation and cluster.violation.reason
         played = {
             "steps": PLAYED_STEPS_PER_REQUEST * len(cluster.executed),

@@ -11,7 +11,7 @@ from raftproof.common.tasks import Tasks
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.adapter.suite import scheduler as rounds
+from raftproof.judging.adapter.suite import scheduler
 from raftproof.judging.adapter.tapes import corpus as corpus_module
 from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, Corpus, SavedCorpus, read_corpus, to_saved
 from raftproof.judging.adapter.tapes.features import FAMILIES
@@ -51,10 +51,10 @@ def test_the_number_of_features_is_bounded(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_a_long_run_keeps_one_result_for_all_its_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rounds, "ROUND_REQUESTS", (300,))
+    monkeypatch.setattr(scheduler, "ITERATION_REQUESTS", (300,))
     adapter = ReferenceAdapter()
-    plan = rounds.SuitePlan(ClusterSetup(), servers=1, effort=1_500 / rounds.REQUESTS, methods=("random",))
-    suite = rounds.AdapterSuite(adapter, capabilities_of(adapter), plan, lambda _: None)
+    plan = scheduler.SuitePlan(ClusterSetup(), servers=1, effort=1_500 / scheduler.REQUESTS, methods=("random",))
+    suite = scheduler.AdapterSuite(adapter, capabilities_of(adapter), plan, lambda _: None)
     suite.run(Tasks())
     [result] = suite.results
     assert result.requests >= 1_470

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.queued_reference import QueuedServer
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -98,7 +98,7 @@ def test_a_paused_leader_misses_an_election_and_still_leads_when_it_resumes() ->
     assert [event.do for event in cluster.events if event.server == paused][-1] == "pause"
     assert len(cluster.running_leaders()) == 2
     assert replay(ReferenceAdapter(), Schedule(WITH_TICKS, tuple(cluster.events))).cluster.events == cluster.events
-    assert recover(cluster) is None
+    assert run_liveness_test(cluster) is None
     assert (cluster.paused, len(cluster.running_leaders())) == (set(), 1)
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import ScriptedCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import ClusterOptions
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import replay
@@ -341,4 +341,4 @@ def test_a_campaign_gets_time_in_a_script_and_after_a_transfer() -> None:
     adapter = Cluster("", partial(AsksForVotesLate, Raft))
     cluster = ScriptedCluster(adapter, options=ClusterOptions(pre_vote=True))
     cluster.elect("1", "123")
-    assert (recover(cluster), cluster.running_leaders()) == (None, ["2"])
+    assert (run_liveness_test(cluster), cluster.running_leaders()) == (None, ["2"])

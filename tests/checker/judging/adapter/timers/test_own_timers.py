@@ -5,7 +5,7 @@ import pytest
 from raftimpl.core import types as core
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.reference_timers import HEARTBEAT_TICKS
@@ -39,9 +39,9 @@ def test_a_timeout_lasts_until_the_campaign_and_a_heartbeat_for_one_interval() -
     assert not cluster.validator.deviations
 
 
-def test_a_recovery_runs_all_clocks_at_the_same_speed() -> None:
+def test_a_liveness_test_runs_all_clocks_at_the_same_speed() -> None:
     adapter = adapter_of(OnlyTicks)
-    assert recover(AdapterCluster(adapter, ClusterSetup()), tests_leader=False) is None
+    assert run_liveness_test(AdapterCluster(adapter, ClusterSetup()), tests_leader=False) is None
     assert len({member.server.timers.now for member in adapter.members.values()}) == 1
 
 

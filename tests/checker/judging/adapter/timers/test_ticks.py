@@ -11,7 +11,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import AdapterJudgement
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import recover
+from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.reference_timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
@@ -39,7 +39,7 @@ def with_ticks(adapter: Adapter, requests: int, seed: int = 0) -> AdapterJudgeme
 
 def working_cluster(adapter: Adapter) -> AdapterCluster:
     cluster = AdapterCluster(adapter, SETUP)
-    assert recover(cluster, tests_leader=False) is None
+    assert run_liveness_test(cluster, tests_leader=False) is None
     return cluster
 
 
@@ -69,10 +69,10 @@ def test_the_step_of_a_tick_names_its_timer() -> None:
 
 
 @pytest.mark.parametrize("ticks", range(MAX_ELECTION_TICKS + 1))
-def test_a_timer_that_was_about_to_expire_before_the_recovery_is_no_disturbance(ticks: int) -> None:
+def test_a_timer_that_was_about_to_expire_before_the_liveness_test_is_no_disturbance(ticks: int) -> None:
     cluster = working_cluster(ReferenceAdapter())
     pass_time_without_messages(cluster, ticks)
-    assert (recover(cluster), cluster.violation) == (None, None)
+    assert (run_liveness_test(cluster), cluster.violation) == (None, None)
 
 
 def test_the_reference_is_accepted() -> None:
@@ -191,7 +191,7 @@ def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> 
     adapter = ReferenceAdapter(IgnoresRejections)
     cluster = working_cluster(adapter)
     cluster.execute_at("propose", cluster.running_leaders()[0])
-    run = FinishedRun(cluster, recover(cluster, patience=1))
+    run = FinishedRun(cluster, run_liveness_test(cluster, patience=1))
     found = reproduce(adapter, run, violation_symptom(run), max_requests=1)
     assert found.is_repeated
     assert not found.saved.options.ticks

@@ -19,7 +19,7 @@ fn main() {
     let library = Library {
         // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
         // step depends on them, such as "Raft.logger" or "Raft.random_timeout".
-        left_out: vec![],
+        ignored_fields: vec![],
         ..Library::new("tiny Raft in Rust", &["run", "crash_after", "batch"])
     };
     kit::serve(library, |_| Adapter::default());

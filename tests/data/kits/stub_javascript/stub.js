@@ -1,9 +1,9 @@
-// A translation of ../probe_python/probe.py.
+// A translation of ../stub_python/stub.py.
 "use strict";
 
 const { Server, serve } = require("../../../../checker/raftproof/kit/javascript");
 
-class Probe extends Server {
+class Stub extends Server {
   savedTerm = 0;
   savedLog = [];
   hidden = new Map([["counts", new Set()]]);
@@ -34,7 +34,7 @@ class Probe extends Server {
   async propose(value) {
     const { seed, preVote, batch, options } = this.host;
     await new Promise(setImmediate); // the kit must wait for asynchronous work, and notice its failure
-    if (value === "panic") throw new Error("the probe stops");
+    if (value === "panic") throw new Error("the stub stops");
     else if (value === "hidden") this.hidden.get("counts").add({});
     else if (value === "opaque") this.opaque = () => value;
     else if (value === "statistic") this.statistic++;
@@ -77,7 +77,7 @@ class Probe extends Server {
 }
 
 serve({
-  name: "probe",
+  name: "stub",
   network: "fifo",
   configurationFrom: "appended",
   can: ["run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads"],
@@ -87,6 +87,6 @@ serve({
   ],
   options: { limit: [2 ** 40, 1], offset: [7, 0, -1] },
   clock: { heartbeat_ticks: 1, min_election_ticks: 5, max_election_ticks: 9, max_drift: 0.25 },
-  leftOut: ["Probe.statistic"],
-  newServer: (host) => new Probe(host),
+  ignoredFields: ["Stub.statistic"],
+  newServer: (host) => new Stub(host),
 });

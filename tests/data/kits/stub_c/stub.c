@@ -1,4 +1,4 @@
-// A translation of ../probe_python/probe.py.
+// A translation of ../stub_python/stub.py.
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,22 +11,22 @@ typedef struct {
     KitState state;
     KitEntry log[16];
     int hidden, statistic;
-} Probe;
+} Stub;
 
-static Probe *probe(KitHost *host) { return host->server; }
+static Stub *stub(KitHost *host) { return host->server; }
 static const char *text_of(bool flag) { return flag ? "true" : "false"; }
 
 static void start(KitHost *host) {
-    host->server = calloc(1, sizeof(Probe));
-    probe(host)->state = (KitState){.term = host->disk.term, .vote = host->disk.vote, .last = host->disk.log.count};
-    for (size_t i = 0; i < host->disk.log.count; i++) probe(host)->log[i] = host->disk.log.at[i];
+    host->server = calloc(1, sizeof(Stub));
+    stub(host)->state = (KitState){.term = host->disk.term, .vote = host->disk.vote, .last = host->disk.log.count};
+    for (size_t i = 0; i < host->disk.log.count; i++) stub(host)->log[i] = host->disk.log.at[i];
 }
 
 static KitEntry *record(KitHost *host, const char *format, ...) {
     char data[KIT_MAX_DATA_BYTES];
     va_list arguments;
     va_start(arguments, format);
-    KitEntry *entry = &probe(host)->log[probe(host)->state.last++];
+    KitEntry *entry = &stub(host)->log[stub(host)->state.last++];
     *entry = kit_entry(1, data, vsnprintf(data, sizeof data, format, arguments));
     va_end(arguments);
     kit_write(host, entry);
@@ -46,19 +46,19 @@ static void begin_read(KitHost *host, uint64_t read) {
 static void timeout(KitHost *host) {
     kit_refuse(host, "transfer");
     kit_refuse(host, "change");
-    probe(host)->state.vote = host->id;
-    kit_save_vote(host, ++probe(host)->state.term, host->id);
+    stub(host)->state.vote = host->id;
+    kit_save_vote(host, ++stub(host)->state.term, host->id);
     record(host, "timeout");
 }
 
 static void heartbeat(KitHost *host) {
-    kit_send(host, &(KitMessage){.type = KIT_HEARTBEAT, .to = 2, .term = 1, .commit = probe(host)->state.commit});
+    kit_send(host, &(KitMessage){.type = KIT_HEARTBEAT, .to = 2, .term = 1, .commit = stub(host)->state.commit});
 }
 
 static void propose(KitHost *host, const char *value) {
-    if (!strcmp(value, "panic")) kit_fail("the probe stops");
-    else if (!strcmp(value, "hidden")) probe(host)->hidden++;
-    else if (!strcmp(value, "statistic")) probe(host)->statistic++;
+    if (!strcmp(value, "panic")) kit_fail("the stub stops");
+    else if (!strcmp(value, "hidden")) stub(host)->hidden++;
+    else if (!strcmp(value, "statistic")) stub(host)->statistic++;
     else if (!strcmp(value, "setup"))
         record(host, "%" PRIu64 " %s %zu %" PRId64 " %" PRId64, host->seed, text_of(host->pre_vote), host->batch,
                kit_option("limit"), kit_option("offset"));
@@ -83,18 +83,18 @@ static void change_voters(KitHost *host, KitSet add, KitSet remove) {
 }
 
 static void apply(KitHost *host) {
-    if (host->applied.count < probe(host)->state.commit) kit_apply(host, probe(host)->log[host->applied.count]);
+    if (host->applied.count < stub(host)->state.commit) kit_apply(host, stub(host)->log[host->applied.count]);
 }
 
 static void written(KitHost *host, void *write) {
-    probe(host)->state.commit = (KitEntry *)write - probe(host)->log + 1;
-    while (!host->lagging_apply && host->applied.count < probe(host)->state.commit) apply(host);
+    stub(host)->state.commit = (KitEntry *)write - stub(host)->log + 1;
+    while (!host->lagging_apply && host->applied.count < stub(host)->state.commit) apply(host);
     heartbeat(host);
 }
 
 static void failed(KitHost *host, void **writes, size_t count) {
-    if (count == 1) kit_fail("the probe stops");
-    probe(host)->state.last = (KitEntry *)writes[0] - probe(host)->log;
+    if (count == 1) kit_fail("the stub stops");
+    stub(host)->state.last = (KitEntry *)writes[0] - stub(host)->log;
 }
 
 static void store(KitHost *host, void *write) { kit_save_entries(host, host->disk.log.count + 1, write, 1); }
@@ -103,13 +103,13 @@ static void compact(KitHost *host) { record(host, "compact"); }
 static void transfer(KitHost *host, int member) { record(host, "transfer %d", member); }
 static void check_quorum(KitHost *host) { record(host, "check_quorum"); }
 static void tick(KitHost *host) { if (host->ticks) record(host, "tick"); }
-static void dump(KitHost *host) { KIT_DUMP(probe(host)->hidden); }
-static KitState state(KitHost *host) { return probe(host)->state; }
-static KitEntry entry(KitHost *host, uint64_t index) { return probe(host)->log[index - 1]; }
+static void dump(KitHost *host) { KIT_DUMP(stub(host)->hidden); }
+static KitState state(KitHost *host) { return stub(host)->state; }
+static KitEntry entry(KitHost *host, uint64_t index) { return stub(host)->log[index - 1]; }
 
 int main(void) {
     static const KitLibrary library = {
-        .name = "probe", .network = "fifo", .uses_members_when_appended = true, .can_crash_after = true,
+        .name = "stub", .network = "fifo", .uses_members_when_appended = true, .can_crash_after = true,
         .can_pre_vote = true, .can_batch = true, .can_hear_leader = true, .can_have_learners = true,
         .reports_applied = true, .start = start, .timeout = timeout, .heartbeat = heartbeat, .propose = propose,
         .receive = receive, .state = state, .entry = entry, .dump = dump, .compact = compact, .read = begin_read,

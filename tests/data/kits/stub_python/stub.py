@@ -1,9 +1,9 @@
-"""The model for the probes of tests/checker/kit/test_conformance.py.
+"""The model for the stubs of tests/checker/kit/test_conformance.py.
 
-A probe is not a Raft. It records each call as a log entry, and begins a write for that entry. When the write completes,
-the probe commits the entry, and sends a heartbeat to server 2.
+A stub is not a Raft. It records each call as a log entry, and begins a write for that entry. When the write completes,
+the stub commits the entry, and sends a heartbeat to server 2.
 
-The probe refuses the read r13 and two special values. It also refuses requests at a timeout and at a crash, like a
+The stub refuses the read r13 and two special values. It also refuses requests at a timeout and at a crash, like a
 library that gives up on waiting requests. Its promises depend on the settings of the run.
 """
 
@@ -12,7 +12,7 @@ from typing import ClassVar
 from raftproof.kit import Cluster, Json, Server, serve
 
 
-class Probe(Server):
+class Stub(Server):
     header: ClassVar = {"network": "fifo", "configuration_from": "appended"}
     can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick", "lease_free_reads")
     declared_options: ClassVar = {"limit": (2**40, 1), "offset": (7, 0, -1)}
@@ -22,7 +22,7 @@ class Probe(Server):
         "max_election_ticks": 9,
         "max_drift": 0.25,
     }
-    left_out = ("Probe.statistic",)
+    ignored_fields = ("Stub.statistic",)
 
     saved_term = hidden = statistic = 0
     saved_log: tuple[Json, ...] = ()
@@ -57,7 +57,7 @@ class Probe(Server):
     def propose(self, value: str) -> None:
         host = self.host
         if value == "panic":
-            raise RuntimeError("the probe stops")
+            raise RuntimeError("the stub stops")
         if value == "hidden":
             self.hidden += 1
         elif value == "opaque":
@@ -117,7 +117,7 @@ class Probe(Server):
 
     def failed(self, writes: list[int]) -> None:
         if len(writes) == 1:
-            raise OSError("the probe stops")
+            raise OSError("the stub stops")
         del self.entries[-len(writes) :]
 
     def vote_in(self, term: int) -> str | None:
@@ -141,4 +141,4 @@ class Probe(Server):
 
 
 if __name__ == "__main__":
-    serve(Cluster("probe", Probe))
+    serve(Cluster("stub", Stub))

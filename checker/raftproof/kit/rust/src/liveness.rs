@@ -1,4 +1,4 @@
-//! A short version of raftproof's recovery (raftproof/judging/adapter/liveness). If it stalls, raftproof runs its own.
+//! A short version of raftproof's liveness test (raftproof/judging/adapter/liveness). If it stalls, raftproof runs its own.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -35,7 +35,7 @@ fn sort_by_logs(servers: &mut [usize], seen: &[Seen]) {
 /// Raise a suspicion unless the servers that are not down recover.
 pub fn recover<S: Server>(player: &mut Player<S>, down: Set, patience: usize, played: &mut PlayedTape) -> Watched<()> {
     played.recovery_start = player.world.events.as_ref().map(Vec::len);
-    let mut recovery = Recovery {
+    let mut test = LivenessTest {
         player,
         down,
         turns: VecDeque::new(),
@@ -45,11 +45,11 @@ pub fn recover<S: Server>(player: &mut Player<S>, down: Set, patience: usize, pl
         write: None,
         readers: 0,
     };
-    recovery.end_faults()?;
-    let Some(goal) = recovery.pursue_goals(patience)? else { return Ok(()) };
+    test.end_faults()?;
+    let Some(goal) = test.pursue_goals(patience)? else { return Ok(()) };
     played.down = Some(names_of(down));
     let types = player.world.monitors.arrived_types;
-    Err(format!("the recovery stalls before the goal {goal:?}, with the messages {types:#x}"))
+    Err(format!("the liveness test stalls before the goal {goal:?}, with the messages {types:#x}"))
 }
 
 /// Return the configurations that a server may use now or later.
@@ -74,7 +74,7 @@ fn must_recover<S: Server>(world: &World<S>, down: Set) -> bool {
 }
 
 /// Delivers all messages between the live servers and fires their timers, until they reach the goals.
-struct Recovery<'p, 'a, S: Server> {
+struct LivenessTest<'p, 'a, S: Server> {
     player: &'p mut Player<'a, S>,
     down: Set,
     /// The servers whose election timers fire in the next rounds without a leader.
@@ -82,13 +82,13 @@ struct Recovery<'p, 'a, S: Server> {
     passes: usize,
     quiet_rounds: usize,
     period: usize,
-    /// The term and the index of the recovery's write.
+    /// The term and the index of the liveness test's write.
     write: Option<(u64, u64)>,
     /// The servers that have been asked for a read.
     readers: Set,
 }
 
-impl<S: Server> Recovery<'_, '_, S> {
+impl<S: Server> LivenessTest<'_, '_, S> {
     fn request(&mut self, action: &str, server: usize) -> Watched<bool> {
         self.player.world.request(action, server)
     }

@@ -96,7 +96,7 @@ static void dump(KitHost *host) { KIT_DUMP(host->id); }
 
 int main(void) {
     static KitLibrary library;
-    library.name = "probe";
+    library.name = "stub";
     library.reports_applied = true;
     library.start = start;
     library.timeout = library.heartbeat = timeout;

@@ -1,4 +1,4 @@
-module probe
+module stub
 
 go 1.22
 

@@ -1,8 +1,8 @@
-// A translation of ../probe_python/probe.py.
+// A translation of ../stub_python/stub.py.
 
 import java.util.*;
 
-public final class Probe extends Server {
+public final class Stub extends Server {
     private final List<Json> savedLog = new ArrayList<>();
     private List<Json> entries;
     private int savedTerm, term, commit, appliedIndex, hidden, statistic;
@@ -11,14 +11,14 @@ public final class Probe extends Server {
     public static void main(String[] arguments) throws Exception {
         var can = List.of("lease_free_reads", "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
                 "change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes");
-        var library = new Cluster.Library("probe", "fifo", "appended", can, List.of("Probe.statistic"), Probe::new)
+        var library = new Cluster.Library("stub", "fifo", "appended", can, List.of("Stub.statistic"), Stub::new)
                 .withOption("limit", 1L << 40, 1)
                 .withOption("offset", 7, 0, -1)
                 .withClock(new Cluster.Clock(1, 5, 9, 0.25));
         new Cluster(library).serve();
     }
 
-    Probe(Cluster cluster, String name) {
+    Stub(Cluster cluster, String name) {
         super(cluster, name);
     }
 
@@ -61,7 +61,7 @@ public final class Probe extends Server {
     void propose(String value) {
         var begun = cluster.begun;
         switch (value) {
-            case "panic" -> throw new IllegalStateException("the probe stops");
+            case "panic" -> throw new IllegalStateException("the stub stops");
             case "hidden" -> hidden++;
             case "opaque" -> opaque = new java.util.concurrent.FutureTask<>(() -> value);
             case "statistic" -> statistic++;

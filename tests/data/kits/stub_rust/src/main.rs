@@ -1,9 +1,9 @@
-//! A translation of ../../probe_python/probe.py.
+//! A translation of ../../stub_python/stub.py.
 
 use kit::{Body, Clock, Disk, Entry, Host, Id, Library, Members, Server, Setup, State, Write};
 
 #[derive(Debug, Default)]
-struct Probe {
+struct Stub {
     memory: Disk,
     disk: Disk,
     commit: usize,
@@ -22,20 +22,20 @@ fn main() {
         configuration_from: "appended",
         options: vec![("limit", vec![1 << 40, 1]), ("offset", vec![7, 0, -1])],
         clock: Some(Clock { heartbeat_ticks: 1, min_election_ticks: 5, max_election_ticks: 9, max_drift: 0.25 }),
-        left_out: vec!["Probe.statistic"],
-        ..Library::new("probe", &Vec::from_iter(can.split(' ')))
+        ignored_fields: vec!["Stub.statistic"],
+        ..Library::new("stub", &Vec::from_iter(can.split(' ')))
     };
-    kit::serve(library, |_| Probe::default());
+    kit::serve(library, |_| Stub::default());
 }
 
-impl Probe {
+impl Stub {
     fn record(&mut self, host: &mut Host<Self>, data: &str, members: Option<Members>) {
         self.memory.log.push(Entry { members, ..Entry::new(1, data) });
         host.write(self.memory.log.len());
     }
 }
 
-impl Server for Probe {
+impl Server for Stub {
     type Message = u64;
 
     fn promises(&self, setup: &Setup) -> Vec<&'static str> {
@@ -65,7 +65,7 @@ impl Server for Probe {
         let setup = host.setup.clone();
         let (batch, limit, offset) = (setup.batch.unwrap_or(0), setup.option("limit"), setup.option("offset"));
         match value {
-            "panic" => panic!("the probe stops"),
+            "panic" => panic!("the stub stops"),
             "hidden" => self.hidden += 1,
             "opaque" => self.opaque = Some(Box::new(1)),
             "statistic" => self.statistic += 1,
@@ -122,7 +122,7 @@ impl Server for Probe {
         self.heartbeat(host);
     }
     fn failed(&mut self, _: &mut Host<Self>, writes: Vec<Write>) {
-        assert!(writes.len() > 1, "the probe stops");
+        assert!(writes.len() > 1, "the stub stops");
         self.memory.log.truncate(self.memory.log.len() - writes.len());
     }
     fn disk(&self) -> Disk {
