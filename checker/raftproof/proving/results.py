@@ -58,7 +58,7 @@ class ProofResult(BaseResult):
         return " ".join(first_paragraph.split())
 
     def __str__(self) -> str:
-        return str(report_module("proving.report.description").proof_text(self))
+        return str(report_module("proving.report.api").proof_text(self))
 
 
 def conclusion_of(claim: str, outcomes: Iterable[TheoremResult], *open_conditions: str) -> Conclusion:

@@ -357,7 +357,7 @@ class Result(BaseResult):
         return str(report_module("checking.report.text").headline_of(self))
 
     def __str__(self) -> str:
-        return str(report_module("checking.report.description").describe(self))
+        return str(report_module("checking.report.api").describe(self))
 
     @property
     def _claim(self) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from raftproof.common.imports import lazy_exports
 
 if TYPE_CHECKING:
-    from raftproof.checking.report.description import assert_holds, describe
+    from raftproof.checking.report.api import assert_holds, describe
     from raftproof.checking.report.document import SCHEMA, itf_document, result_document
     from raftproof.checking.report.graph import StateGraph, state_graph
     from raftproof.checking.report.graph_files import dot, graphml
@@ -33,4 +33,4 @@ __all__ = [
     "state_graph",
 ]
 
-__getattr__ = lazy_exports(__name__, __all__, ("labels", "text", "description", "document", "graph_files", "graph"))
+__getattr__ = lazy_exports(__name__, __all__, ("labels", "text", "api", "document", "graph_files", "graph"))

@@ -36,7 +36,6 @@ from raftproof.checking.raft.suite.selection import select_explorations, suite_p
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report import dot, graphml
 from raftproof.checking.report.commands.levels import levels_title
-from raftproof.checking.report.commands.model_check import arcs_in, model_report
 from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.checking.report.commands.suite import (
     exploration_documents,
@@ -54,6 +53,7 @@ from raftproof.cli.check.levels_report import (
     narrowing_advice,
     simulate_command,
 )
+from raftproof.cli.check.model_report import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.suite_progress import SuitePrinter
 from raftproof.cli.exits import SUCCESS, exit_code

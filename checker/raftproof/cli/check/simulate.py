@@ -13,10 +13,10 @@ from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftproof.checking.raft.simulation import SHARES, WalkRecorder, budgets
 from raftproof.checking.raft.walks import RaftWalks
-from raftproof.checking.report.commands.model_check import model_report
 from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.cli import options as o
 from raftproof.cli.check.bounds import parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.model_report import model_report
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate

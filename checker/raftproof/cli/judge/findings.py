@@ -11,7 +11,7 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.judging.report.content import PAGE_NAME, FindingsReport
-from raftproof.judging.report.documents import junit_report, report_document
+from raftproof.judging.report.json_and_junit import junit_report, report_document
 from raftproof.judging.report.page import save_report
 from raftproof.judging.report.text import report_text
 

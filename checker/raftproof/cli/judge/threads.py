@@ -17,7 +17,7 @@ from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
 from raftproof.common.errors import UsageError
 from raftproof.judging.report.content import FindingsReport
-from raftproof.judging.report.course import course_report
+from raftproof.judging.report.course_tests import course_report
 from raftproof.judging.report.narrators.threads import log_lines
 from raftproof.judging.report.threads import threads_report
 from raftproof.judging.threads.api import Builder, Progress, judge_program, replay_program

@@ -28,9 +28,9 @@ from raftproof.judging.report.content import (
     statistics_remark,
 )
 from raftproof.judging.report.duties import duty_details, duty_sections, duty_summary, times_neglected
-from raftproof.judging.report.known import difference_from_entries, entry_details, entry_tests, known_sections
+from raftproof.judging.report.known_findings import difference_from_entries, entry_details, entry_tests, known_sections
 from raftproof.judging.report.narrators.schedules import narrate_schedule
-from raftproof.judging.report.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
+from raftproof.judging.report.unreached import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.judging.trace.statistics import beyond_queue_model_text, queue_model_rows
 from raftspec import properties
 

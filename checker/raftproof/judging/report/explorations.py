@@ -15,7 +15,7 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.content import ReportRow, ShownFinding, ShownReproduction, shown_findings
-from raftproof.judging.report.documents import reproduction_document
+from raftproof.judging.report.json_and_junit import reproduction_document
 from raftproof.judging.report.judgements import hanging_lines
 from raftproof.judging.report.text import BRIEF_STEPS, finding_lines
 from raftproof.judging.trace.server_validator import HARMLESS

@@ -17,7 +17,7 @@ from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history import judge as history_judge
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.documents import junit_report
+from raftproof.judging.report.json_and_junit import junit_report
 from raftproof.judging.report.text import report_text
 from raftproof.judging.trace import api as trace_api
 from tests.checker.judging.threads.test_reports import recorded_events, report_of

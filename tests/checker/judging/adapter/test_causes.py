@@ -19,7 +19,7 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
 from raftproof.judging.findings.merging import Finding, merge_findings
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.documents import report_document
+from raftproof.judging.report.json_and_junit import report_document
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.page import report_page, save_report
 from raftproof.judging.report.text import report_text

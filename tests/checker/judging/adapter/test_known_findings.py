@@ -20,7 +20,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedul
 from raftproof.judging.adapter.suite import scheduler
 from raftproof.judging.findings.symptoms import without_values
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.documents import junit_report, report_document
+from raftproof.judging.report.json_and_junit import junit_report, report_document
 from raftproof.judging.report.text import report_text
 from raftproof.oracle.errors import NoResponseError
 from tests.checker.judging.adapter.adapters import (

@@ -150,7 +150,7 @@ class Simulation(BaseResult):
         return str(report_module("checking.report.text").headline_of(self))
 
     def __str__(self) -> str:
-        return str(report_module("checking.report.description").describe(self))
+        return str(report_module("checking.report.api").describe(self))
 
     @property
     def steps_per_second(self) -> float:

@@ -1,5 +1,5 @@
 """The complete reports of `raftproof check`, `simulate`, `mutants` and `replay`.
 
-Read `raft_check` first: it reports one result for Raft, as `model_check` does for a user's model. `levels` and `suite`
-describe checks that consist of several searches. `mutants` and `replay` belong to the commands of the same names.
+Read `raft_check` first: it reports one result for Raft. `levels` and `suite` describe checks that consist of several
+searches. `mutants` and `replay` belong to the commands of the same names.
 """

@@ -10,7 +10,7 @@ from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.documents import report_document
+from raftproof.judging.report.json_and_junit import report_document
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster
 from raftproof.model import Network
