@@ -15,8 +15,6 @@ must write `result is not None`.
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, replace
-from importlib import import_module
-from types import ModuleType
 from typing import TYPE_CHECKING, Any, Literal, final
 
 Verdict = Literal[
@@ -108,15 +106,6 @@ class HasVerdict(ABC):
 
     def __str__(self) -> str:
         return self.headline
-
-
-def report_module(name: str) -> ModuleType:
-    """Import the module of a report, for a result that is asked to print itself.
-
-    This is the one exception to the layers of imports. A report needs the narrator and the tables, which depend on the
-    results, and which a program that only reads verdicts should not have to load.
-    """
-    return import_module(f"raftproof.{name}")
 
 
 @dataclass(frozen=True)

@@ -8,9 +8,10 @@ specification as Markdown or TLA+. `smtlib` exports the queries of all proofs fo
 Each exported name is imported on first use, so that a question about quorums does not load the provers of the code.
 """
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from raftproof.common.imports import lazy_exports
+from raftproof.common.report import hooks
 
 if TYPE_CHECKING:
     from raftproof.proving.code.theorems import CodeOptions, CodeProof, prove_code
@@ -81,3 +82,10 @@ __getattr__ = lazy_exports(__name__, __all__, _MODULES)
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *__all__})
+
+
+@hooks.PROOF_TEXT.connect
+def _proof_text(result: Any) -> str:
+    from raftproof.proving.report.api import proof_text
+
+    return proof_text(result)

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any, NamedTuple
 
-from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict, report_module
+from raftproof.common.report import hooks
+from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted, listed_briefly
 
 MAX_NAMES = 12
@@ -58,7 +59,7 @@ class ProofResult(BaseResult):
         return " ".join(first_paragraph.split())
 
     def __str__(self) -> str:
-        return str(report_module("proving.report.api").proof_text(self))
+        return hooks.PROOF_TEXT(self)
 
 
 def conclusion_of(claim: str, outcomes: Iterable[TheoremResult], *open_conditions: str) -> Conclusion:

@@ -4,7 +4,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, NamedTuple
 
 from raftproof.common.budget import Limit, LimitKind
-from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict, report_module
+from raftproof.common.report import hooks
+from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
 
@@ -354,10 +355,10 @@ class Result(BaseResult):
     @property
     def headline(self) -> str:
         """The verdict and its reason in one line."""
-        return str(report_module("checking.report.text").headline_of(self))
+        return hooks.CHECK_HEADLINE(self)
 
     def __str__(self) -> str:
-        return str(report_module("checking.report.api").describe(self))
+        return hooks.CHECK_TEXT(self)
 
     @property
     def _claim(self) -> str:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.common.verdict import report_module
+from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter import liveness
 from raftproof.judging.adapter.baseline.comparison import CheckedEntry
@@ -159,8 +159,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         return [guard for guard in super()._accepted_unsafe_guards if guard in accepted]
 
     def _narrations(self) -> str:
-        report = report_module("judging.report.adapters").adapter_report(self)
-        return str(report_module("judging.report.text").narrations_text(report))
+        return hooks.ADAPTER_FINDINGS_TEXT(self)
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:

@@ -73,7 +73,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     return "\n\n".join(join_lines(block) for block in blocks if block)
 
 
-def narrations_text(report: FindingsReport) -> str:
+def findings_text(report: FindingsReport) -> str:
     """Return the narration of each finding, and any open conditions about the adapter, without advice on options."""
     columns = text_columns()
     blocks = [list(finding_lines(finding, columns, BRIEF_STEPS)) for finding in report.findings]

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import get_args
 
-from raftproof.common.verdict import report_module
+from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.findings.merging import Finding, merge_findings
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
@@ -46,8 +46,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     log: bytes = b""
 
     def _narrations(self) -> str:
-        report = report_module("judging.report.threads").threads_report(self, command=(), is_lab=False)
-        return str(report_module("judging.report.text").narrations_text(report))
+        return hooks.THREADS_FINDINGS_TEXT(self)
 
 
 def judgement_of(suite: ThreadsSuite, subject: str, skipped: list[SkippedPart], seconds: float) -> ThreadsJudgement:

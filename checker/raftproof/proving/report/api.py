@@ -1,6 +1,9 @@
 """The text that `print` and `describe` show for the result of a proof."""
 
-from raftproof.proving import DeploymentResult, PlanResult, RuleResult, SmallestResult
+from raftproof.proving.quorum.plans import PlanResult
+from raftproof.proving.quorum.rules import RuleResult
+from raftproof.proving.quorum.smallest import SmallestResult
+from raftproof.proving.quorum.survival import DeploymentResult
 from raftproof.proving.report.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.proving.results import ProofResult
 

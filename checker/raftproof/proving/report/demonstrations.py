@@ -9,9 +9,10 @@ from itertools import combinations
 from typing import NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.proving import DeploymentResult, RuleResult
 from raftproof.proving.custom_quorums import quorum_test
 from raftproof.proving.quorum.rule_sizes import executed, function_of
+from raftproof.proving.quorum.rules import RuleResult
+from raftproof.proving.quorum.survival import DeploymentResult
 from raftspec.properties import ELECTION_SAFETY, LEADER_COMPLETENESS
 
 

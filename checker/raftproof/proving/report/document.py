@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 import z3
 
 from raftproof.common.verdict import Conclusion
-from raftproof.proving import TheoremResult
+from raftproof.proving.results import TheoremResult
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive": "?"}
 

@@ -11,7 +11,7 @@ from rich.table import Column
 from raftproof.common.report.tables import number_column, plain_table, table_text
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, sentence
-from raftproof.proving import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
+from raftproof.proving.quorum.deployments import Deployment
 from raftproof.proving.quorum.domains import Failure, Loss, of_losses
 from raftproof.proving.quorum.etcdctl import etcdctl_script
 from raftproof.proving.quorum.plans import (
@@ -22,16 +22,18 @@ from raftproof.proving.quorum.plans import (
     STEP_BY_STEP,
     TEMPORARY,
     ChangePlan,
+    PlanResult,
 )
 from raftproof.proving.quorum.rule_tolerance import Tolerance
-from raftproof.proving.quorum.rules import EQUAL_VOTES, NOT_BYZANTINE, SINGLE_CHANGES, DisjointQuorums
-from raftproof.proving.quorum.smallest import ONLY_EQUAL_VOTERS, Placement
+from raftproof.proving.quorum.rules import EQUAL_VOTES, NOT_BYZANTINE, SINGLE_CHANGES, DisjointQuorums, RuleResult
+from raftproof.proving.quorum.smallest import ONLY_EQUAL_VOTERS, Placement, SmallestResult
 from raftproof.proving.quorum.survival import (
     CRASH_FAULTS,
     FIXED_MEMBERS,
     INDEPENDENT_FAILURES,
     NO_SERVER_DOWN,
     SURVIVES_LOSS,
+    DeploymentResult,
     SplitQuorums,
     down_text,
 )
@@ -44,6 +46,7 @@ from raftproof.proving.report.headline import (
     is_limited_by_durability,
     verdict_paragraphs,
 )
+from raftproof.proving.results import TheoremResult
 from raftspec.properties import ELECTION_SAFETY
 
 MAX_REPEATED_CELL = 10

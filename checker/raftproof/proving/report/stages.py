@@ -7,13 +7,14 @@ from typing import Any
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted
-from raftproof.proving import CodeProof, TheoremResult
 from raftproof.proving.code.replay import Refutation
+from raftproof.proving.code.theorems import CodeProof
 from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
 from raftproof.proving.report.document import SYMBOLS, ProofReport, proof_document
 from raftproof.proving.report.refutation import advice_lines, refutation_document, refutation_lines
 from raftproof.proving.report.theorems import INDENT, counterexample_lines, theorem_lines, verdict_sentence
+from raftproof.proving.results import TheoremResult
 from raftproof.proving.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftspec.proof import RAFT
 

@@ -7,14 +7,15 @@ import z3
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import counted, listed, sentence
-from raftproof.proving import CodeProof, QuorumProof, SafetyProof, TheoremResult
 from raftproof.proving.code.replay import Refutation
-from raftproof.proving.code.theorems import theorem_phrase
+from raftproof.proving.code.theorems import CodeProof, theorem_phrase
 from raftproof.proving.liveness.theorems import CLAIM as LIVENESS_CLAIM
+from raftproof.proving.quorum.theorems import QuorumProof
 from raftproof.proving.report.assumptions import PREMISES, scope_lines
 from raftproof.proving.report.document import SYMBOLS
 from raftproof.proving.report.refutation import refutation_lines
-from raftproof.proving.results import ProofResult
+from raftproof.proving.results import ProofResult, TheoremResult
+from raftproof.proving.safety.induction import SafetyProof
 
 INDENT = " " * 4
 

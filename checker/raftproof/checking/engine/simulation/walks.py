@@ -23,7 +23,8 @@ from raftproof.common.arguments import checks_arguments, require_type
 from raftproof.common.budget import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import seed_of_walk
-from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, report_module
+from raftproof.common.report import hooks
+from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict
 from raftproof.common.wording import counted
 from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.actions import starting_in, state_constraint_name, variables_of
@@ -147,10 +148,10 @@ class Simulation(BaseResult):
     @property
     def headline(self) -> str:
         """The verdict and its reason in one line."""
-        return str(report_module("checking.report.text").headline_of(self))
+        return hooks.CHECK_HEADLINE(self)
 
     def __str__(self) -> str:
-        return str(report_module("checking.report.api").describe(self))
+        return hooks.CHECK_TEXT(self)
 
     @property
     def steps_per_second(self) -> float:

@@ -2,7 +2,8 @@
 
 from dataclasses import dataclass
 
-from raftproof.common.verdict import BaseResult, Conclusion, Verdict, report_module
+from raftproof.common.report import hooks
+from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, listed, printable
 from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.model_checking.search import ExplorationSummary
@@ -78,4 +79,4 @@ class AdapterResult(BaseResult):
         return f"VIOLATED: {first.requirement}, after {counted(len(first.main.saved.steps), 'step')}."
 
     def __str__(self) -> str:
-        return f"{printable(self.headline)}\n\n{report_module('judging.report.explorations').result_text(self)}"
+        return f"{printable(self.headline)}\n\n{hooks.ADAPTER_CHECK_TEXT(self)}"
