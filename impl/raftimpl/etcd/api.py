@@ -9,15 +9,15 @@ from http import HTTPStatus
 from prometheus_client import generate_latest
 
 from raftimpl import __version__
-from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.certificate_expiry import ExpiryMonitor
 from raftimpl.common.net.listener import Address
 from raftimpl.common.net.tls import TlsFiles
 from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.health_checks import PROBES, health_methods, probe
 from raftimpl.etcd.http2.headers import Headers
 from raftimpl.etcd.http2.protocol import Stream
 from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
-from raftimpl.etcd.probes import PROBES, health_methods, probe
 from raftimpl.etcd.proto import election_pb2, lock_pb2
 from raftimpl.etcd.service import DEFAULTS, ApiOptions, LeaderMonitor, methods_of
 from raftimpl.etcd.services.concurrency import ElectionService, LockService

@@ -14,7 +14,7 @@ from prometheus_client import ProcessCollector
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.certificate_expiry import ExpiryMonitor
 from raftimpl.common.net.log_queue import count_lost_lines
 from raftimpl.common.net.metrics import expiry_metric
 from raftimpl.etcd.backend import Backend

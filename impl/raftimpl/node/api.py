@@ -16,11 +16,10 @@ from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import JointChange
 from raftimpl.node import bootstrap, membership
 from raftimpl.node.backups import back_up
-from raftimpl.node.changes import MemberChanges, valid_urls
 from raftimpl.node.configuration import NodeConfiguration
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.driver.shutdown import shut_down
+from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftimpl.node.errors import (
     ConfigurationError,
     OutcomeUnknownError,
@@ -31,6 +30,7 @@ from raftimpl.node.errors import (
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import result_of_read
 from raftimpl.node.membership import MembershipView
+from raftimpl.node.membership_changes import MemberChanges, valid_urls
 from raftimpl.node.records import Member
 from raftimpl.node.status import NodeStatus, Readiness, status_of
 from raftimpl.node.storage.data_dir import DataDir, Members

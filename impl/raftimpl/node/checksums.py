@@ -1,4 +1,4 @@
-"""Checksums of a replica's results and state, which `raftimpl.node.driver.comparison` compares between nodes.
+"""Checksums of a replica's results and state, which `raftimpl.node.driver.replica_comparison` compares between nodes.
 
 Equal values must produce equal checksums in every process, or the nodes would raise a false alarm. A value is therefore
 compared only if its class has one of the equality methods that this module knows. Any other value may be equal to

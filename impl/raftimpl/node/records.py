@@ -99,7 +99,7 @@ class Sessions(NodeRecord, frozen=True):
     requests: tuple[tuple[str, bytes | None], ...] = ()
 
 
-# The comparison of replicas: see `raftimpl.node.driver.comparison`
+# The comparison of replicas: see `raftimpl.node.driver.replica_comparison`
 
 
 class ComparisonPoint(NodeRecord, frozen=True):

@@ -59,7 +59,7 @@ def test_a_diverged_server_shows_no_data_and_says_why() -> None:
 
 
 def test_the_health_service_of_grpc_follows_a_divergence(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftimpl.etcd.probes.STATUS_POLL_S", 0.01)
+    monkeypatch.setattr("raftimpl.etcd.health_checks.STATUS_POLL_S", 0.01)
     serving, not_serving = b"\x08\x01", b"\x08\x02"
 
     async def scenario(one: Served) -> None:

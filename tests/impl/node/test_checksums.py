@@ -17,7 +17,7 @@ import numpy
 import pytest
 
 from raftimpl.node.checksums import ResultChecksum, StateHash
-from raftimpl.node.driver.tally import Tally
+from raftimpl.node.driver.checksum_tally import Tally
 from raftimpl.node.records import Checksum, ChecksumKind
 from tests.impl.node.test_commands import NORMAL, Job
 

@@ -34,7 +34,7 @@ from raftproof.serving.torture.checks import (
     store_violations,
 )
 from raftproof.serving.torture.lasting_cuts import cut_text, find_outage, leaves_connected_majority
-from raftproof.serving.torture.library import rounds
+from raftproof.serving.torture.library import fault_phases
 from raftproof.serving.torture.mutants import ServerMutant
 from raftproof.serving.torture.nemesis import Fault, Link, schedule
 from raftproof.serving.torture.processes.cluster import RealCluster
@@ -185,8 +185,8 @@ def torture_servers(plan: TorturePlan, directory: Path, max_violations: int | No
 
 def torture_library(plan: TorturePlan, directory: Path) -> TortureRun:
     """Run the second part of a simulated run, with nodes of the library."""
-    faults = rounds.draw_faults(plan.random_seed, plan.servers, FAULTS_PER_SIMULATION)[: plan.faults]
-    work = rounds.run_library(plan.random_seed, plan.servers, plan.build, faults)
+    faults = fault_phases.draw_faults(plan.random_seed, plan.servers, FAULTS_PER_SIMULATION)[: plan.faults]
+    work = fault_phases.run_library(plan.random_seed, plan.servers, plan.build, faults)
     try:
         cluster = simulate(plan, work, directory / LIBRARY_LOG_FILE)
     except virtual_time.OutOfStepsError as error:

@@ -1,4 +1,4 @@
-"""Merge the trace files of the servers (`raftimpl.node.driver.recorder`) into one trace.
+"""Merge the trace files of the servers (`raftimpl.node.driver.trace_recorder`) into one trace.
 
 The lines are ordered by logical clock, so a message is sent before it is received. Steps that waited for records which
 did not survive a crash are left out: no other server can have seen their effects.
@@ -11,7 +11,7 @@ from heapq import merge
 import msgspec
 
 from raftimpl.common import trace
-from raftimpl.node.driver.recorder import Line
+from raftimpl.node.driver.trace_recorder import Line
 
 DECODER = msgspec.json.Decoder(Line)
 

@@ -8,11 +8,11 @@ from prometheus_client import Histogram
 from raftimpl.etcd.backend import Measurements
 from raftimpl.etcd.server.leases import LeaseKeeper
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.checks import added_bytes
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.etcd.store.requests import Alarm, Response, Write
 from raftimpl.etcd.store.store import Store
+from raftimpl.etcd.store.validation import added_bytes
 from raftimpl.node import Member, Node, OutcomeUnknownError, Reason, RequestFailedError
 
 T = TypeVar("T")

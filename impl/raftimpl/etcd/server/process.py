@@ -31,7 +31,7 @@ from raftimpl.node import Node
 from raftimpl.node.api import Parts
 from raftimpl.node.configuration import Url
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.driver.recorder import StepRecorder, open_recorder
+from raftimpl.node.driver.trace_recorder import StepRecorder, open_recorder
 from raftimpl.node.errors import ConfigurationError, DiskError, RemovedError, StateMachineError
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls

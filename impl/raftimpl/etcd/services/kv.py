@@ -11,10 +11,10 @@ from raftimpl.etcd.fairness import PAUSE_RATIO, in_slices, turn, wait_for_capaci
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.checks import check, is_read_only
 from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.etcd.store.operations import KEYS_PER_OPERATION
 from raftimpl.etcd.store.requests import Compaction, DeleteRange, Put, Range, Response, Txn
+from raftimpl.etcd.store.validation import check, is_read_only
 
 LARGE_READ_KEYS = 300
 """A read of more keys is large. A connection gets one large response at a time."""

@@ -28,17 +28,17 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
 from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
-from raftimpl.node.driver.comparison import ReplicaComparison
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
 from raftimpl.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
 from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
-from raftimpl.node.driver.recorder import StepRecorder
+from raftimpl.node.driver.replica_comparison import ReplicaComparison
 from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
 from raftimpl.node.driver.timers import LoopTimers
+from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftimpl.node.driver.work_queue import WorkQueue
 from raftimpl.node.errors import (
     DiskError,

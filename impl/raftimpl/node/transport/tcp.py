@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from raftimpl.common.codec import ENCODER
 from raftimpl.common.logs import logger
-from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.certificate_expiry import ExpiryMonitor
 from raftimpl.common.net.failures import RateLimitedWarning, report_failure
 from raftimpl.common.net.listener import Address, Listener
 from raftimpl.common.net.threads import to_thread

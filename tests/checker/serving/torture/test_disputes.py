@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from raftimpl.etcd.server.process import Build
-from raftimpl.node.driver.comparison import ReplicaComparison
+from raftimpl.node.driver.replica_comparison import ReplicaComparison
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING
 from raftproof.serving.torture.library.disputes import DECIDED_RUNS, DISPUTED_RUNS, OUTVOTED_NODES, DisputeDrill
 from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits

@@ -10,7 +10,7 @@ from raftproof.serving.torture.checks import FailedCheckError
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.serving.torture.library.faults import back_up, delete
 from raftproof.serving.torture.library.ledger import Observations
-from raftproof.serving.torture.library.recoveries import OPERATIONS, RecoveryDrill, take_images
+from raftproof.serving.torture.library.repairs import OPERATIONS, RecoveryDrill, take_images
 from raftproof.serving.torture.simulated.limits import LIMITS, FileSizes
 from raftproof.serving.torture.simulated.nodes import NodeSetup
 from raftproof.serving.torture.simulated.virtual_time import run

@@ -18,7 +18,7 @@ from raftimpl.core.types import (
     ServerState,
     durable,
 )
-from raftimpl.node.driver.recorder import StepRecorder, open_recorder
+from raftimpl.node.driver.trace_recorder import StepRecorder, open_recorder
 from raftproof.judging.trace.api import judge_trace
 from raftproof.serving.torture.trace_merge import merge_traces
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.common.net import expiry
+from raftimpl.common.net import certificate_expiry
+from raftimpl.common.net.certificate_expiry import EXPIRES_SOON, HAS_EXPIRED, ExpiryMonitor, choose_warning
 from raftimpl.common.net.certificates import Certificate, read_certificates
-from raftimpl.common.net.expiry import EXPIRES_SOON, HAS_EXPIRED, ExpiryMonitor, choose_warning
 from raftimpl.common.net.metrics import expiry_metric
 from raftimpl.node.metrics import NodeCollector
 from tests.impl.common.net.tls_faults import SOON, Certificates, Date, Logs, Run, install
@@ -18,8 +18,8 @@ from tests.support.certificates import DAY_S, Authority
 @pytest.fixture(autouse=True)
 def date(monkeypatch: pytest.MonkeyPatch) -> Date:
     date = Date(SOON - 7200)
-    monkeypatch.setattr(expiry, "time", lambda: date.now)
-    monkeypatch.setattr(expiry, "CLOCK_CHECK_S", 0.01)
+    monkeypatch.setattr(certificate_expiry, "time", lambda: date.now)
+    monkeypatch.setattr(certificate_expiry, "CLOCK_CHECK_S", 0.01)
     return date
 
 

@@ -1,9 +1,9 @@
 import pytest
 
-from raftimpl.etcd.store import checks
+from raftimpl.etcd.store import validation
 
 
 @pytest.fixture(autouse=True)
 def limit_of_etcd(monkeypatch: pytest.MonkeyPatch) -> None:
     """In a server, the API enforces --max-txn-ops. These tests have only a store."""
-    monkeypatch.setattr(checks, "MAX_OPERATIONS", 128)
+    monkeypatch.setattr(validation, "MAX_OPERATIONS", 128)

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from raftimpl.etcd.store.checks import is_read_only
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import Range, StoredKeyValue, Txn, Write
 from raftimpl.etcd.store.snapshots import decode_frames, from_records
 from raftimpl.etcd.store.store import Store
+from raftimpl.etcd.store.validation import is_read_only
 
 EVERYTHING = (b"\0", b"\0")
 """The key and `range_end` of the range of all keys."""

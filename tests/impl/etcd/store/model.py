@@ -5,7 +5,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.checks import check
 from raftimpl.etcd.store.requests import (
     Compaction,
     Compare,
@@ -30,6 +29,7 @@ from raftimpl.etcd.store.requests import (
     TxnResponse,
     Write,
 )
+from raftimpl.etcd.store.validation import check
 
 State = dict[bytes, StoredKeyValue]
 

@@ -25,11 +25,11 @@ from raftimpl.etcd.store.requests import (
 )
 from raftimpl.etcd.store.store import Store
 from raftimpl.node import RequestFailedError
-from raftimpl.node.changes import MemberChanges
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import DiskError
 from raftimpl.node.limits import Limits
 from raftimpl.node.membership import removal
+from raftimpl.node.membership_changes import MemberChanges
 from tests.impl.node.driver.cluster import TIMING, Nodes, StoreDriver, in_virtual_time, nodes
 from tests.impl.node.driver.virtual_io import MessageConditions
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from random import Random
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.net.expiry import ExpiryMonitor
+from raftimpl.common.net.certificate_expiry import ExpiryMonitor
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, InstallSnapshot, Message, Persist
 from raftimpl.node.driver.driver import Driver

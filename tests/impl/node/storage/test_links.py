@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.node.driver.recorder import open_recorder
+from raftimpl.node.driver.trace_recorder import open_recorder
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.files import Files
 from raftimpl.node.storage.new_directory import clear_unfinished

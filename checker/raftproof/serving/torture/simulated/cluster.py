@@ -19,11 +19,11 @@ from raftimpl.node.errors import ConfigurationError, RemovedError
 from raftimpl.node.replica import Replica
 from raftproof.serving.torture.checks import poll_until_gone
 from raftproof.serving.torture.nemesis import Fault, FaultKinds, Link
+from raftproof.serving.torture.simulated.abandoned_writes import AbandonedWrites, ProposalRecorder
 from raftproof.serving.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.serving.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
 from raftproof.serving.torture.simulated.limits import LIMITS, draw_file_sizes, draw_limits
 from raftproof.serving.torture.simulated.network import VirtualNetwork
-from raftproof.serving.torture.simulated.outcomes import AbandonedWrites, ProposalRecorder
 from raftproof.serving.torture.simulated.server import (
     NAMES,
     TIMING,

@@ -22,7 +22,7 @@ from raftproof.serving.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.serving.torture.simulated.cluster import VirtualCluster
 from raftproof.serving.torture.simulated.disk import MAX_SYNC_S, SYNC_CALLS
 from raftproof.serving.torture.simulated.file_system import error
-from raftproof.serving.torture.simulated.foreign import foreign_server
+from raftproof.serving.torture.simulated.foreign_server import foreign_server
 from raftproof.serving.torture.simulated.network import JITTER_S
 from raftproof.serving.torture.simulated.server import TIMING, VirtualHost, host_links
 

@@ -21,7 +21,7 @@ from raftimpl.etcd.server.process import Build, StartedServer, started
 from raftimpl.etcd.store import errors
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.driver.recorder import StepRecorder
+from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftimpl.node.errors import DiskError, RequestFailedError, StopTimeoutError
 from raftimpl.node.limits import Timing
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, FailedCheckError

@@ -16,7 +16,7 @@ from raftimpl.common.net.tls import TlsFiles
 from raftimpl.etcd.server.compactor import Retention
 from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
-from raftimpl.etcd.store.checks import MAX_OPERATIONS
+from raftimpl.etcd.store.validation import MAX_OPERATIONS
 from raftimpl.etcd.wire.browsers import BrowserPolicy
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.errors import ConfigurationError

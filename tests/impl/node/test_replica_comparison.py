@@ -17,7 +17,7 @@ from structlog.testing import capture_logs
 
 from examples.replicated_sqlite import Database
 from raftimpl.node import DiskError, Limits, Node, Reason, RequestRefusedError
-from raftimpl.node.driver import comparison
+from raftimpl.node.driver import replica_comparison
 from raftimpl.node.metrics import NodeCollector
 from raftimpl.node.storage.files import Files
 from tests.impl.etcd.server.machines import until
@@ -378,7 +378,7 @@ async def test_a_new_format_keeps_a_dispute_but_not_its_checksum(hosts: Hosts, m
     a, b, c = await hosts.begin(partial(Labelled, "old encoding", []), partial(Labelled, "wrong", []), None)
     await a.write("label")
     await asyncio.sleep(3)
-    monkeypatch.setattr(comparison, "CHECKSUM_FORMAT", comparison.CHECKSUM_FORMAT + 1)
+    monkeypatch.setattr(replica_comparison, "CHECKSUM_FORMAT", replica_comparison.CHECKSUM_FORMAT + 1)
     await asyncio.gather(a.restart(), b.restart())
     assert disputed(hosts) == "ab"
     for host in (b, c):  # these two compute the result again, and a does not

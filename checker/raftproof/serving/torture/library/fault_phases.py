@@ -13,7 +13,7 @@ from raftimpl.etcd.server.process import Build
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.serving.torture.library.disputes import check_disputes
 from raftproof.serving.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS
-from raftproof.serving.torture.library.recoveries import LedgerImage, check_recoveries, take_images
+from raftproof.serving.torture.library.repairs import LedgerImage, check_recoveries, take_images
 from raftproof.serving.torture.nemesis import Fault, schedule
 from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits
 from raftproof.serving.torture.simulated.nodes import PATIENCE_S, NodeSetup

@@ -8,7 +8,7 @@ from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import ClientRequest, Input, ServerState, Step
 from raftimpl.etcd.store.requests import Put, Txn, Write
 from raftimpl.etcd.store.store import Store
-from raftimpl.node.driver.recorder import StepRecorder
+from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftproof.serving.torture.checks import TortureViolation, changes_at
 from raftproof.serving.torture.simulated.server import NAMES
 

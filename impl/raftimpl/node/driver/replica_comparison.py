@@ -27,8 +27,8 @@ from raftimpl.common.logs import logger
 from raftimpl.core.types import Configuration, Role, ServerState
 from raftimpl.node.checksums import CHECKSUM_FORMAT
 from raftimpl.node.driver.applier import Applier
+from raftimpl.node.driver.checksum_tally import Servers, Tally
 from raftimpl.node.driver.interfaces import Disk, Transport
-from raftimpl.node.driver.tally import Servers, Tally
 from raftimpl.node.errors import Reason
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView

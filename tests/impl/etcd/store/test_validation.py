@@ -3,7 +3,6 @@
 import pytest
 
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.checks import check, is_read_only
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import (
     Compare,
@@ -16,6 +15,7 @@ from raftimpl.etcd.store.requests import (
     Range,
     Txn,
 )
+from raftimpl.etcd.store.validation import check, is_read_only
 from tests.impl.etcd.store.helpers import answer, ask, store_after
 
 A = Put(b"a")
