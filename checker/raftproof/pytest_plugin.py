@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
     from raftproof.common.lines import Record
-    from raftproof.judging.adapter.starting import AdapterOrCommand
+    from raftproof.judging.adapter.startup import AdapterOrCommand
     from raftproof.judging.history import ClientEvent
     from raftproof.judging.judgement import Judgement
     from raftproof.serving.torture.state_machine import MachineResult

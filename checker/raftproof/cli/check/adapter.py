@@ -23,7 +23,7 @@ from raftproof.judging.adapter.model_checking.result import AdapterResult
 from raftproof.judging.adapter.model_checking.search import ExplorationSummary
 from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
-from raftproof.judging.adapter.starting import running
+from raftproof.judging.adapter.startup import running
 from raftproof.judging.report import explorations as report
 from raftproof.narration.page import Page, html
 from raftproof.oracle.errors import InconclusiveError

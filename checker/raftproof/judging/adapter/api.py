@@ -40,7 +40,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
 )
 from raftproof.judging.adapter.reproductions.save_folder import read_earlier_findings
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, read_schedule
-from raftproof.judging.adapter.starting import AdapterOrCommand, is_command, require_importable, running
+from raftproof.judging.adapter.startup import AdapterOrCommand, is_command, require_importable, running
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, SuitePlan
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests

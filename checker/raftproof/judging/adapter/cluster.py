@@ -14,7 +14,6 @@ from raftproof.judging.adapter.clocks import (
     has_timed_out,
     infer_timer,
 )
-from raftproof.judging.adapter.descriptions import describe_difference, describe_event
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.duties.monitor import DutyMonitor, Neglect
 from raftproof.judging.adapter.duties.reported_state import ReportedServer, view_of
@@ -36,6 +35,7 @@ from raftproof.judging.adapter.protocol import (
     begin_run,
     without_helpers,
 )
+from raftproof.judging.adapter.step_descriptions import describe_difference, describe_event
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.read_quorums import ReadConfirmations

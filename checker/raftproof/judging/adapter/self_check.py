@@ -11,7 +11,6 @@ from typing import Any, Literal, NamedTuple
 
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.descriptions import describe_event, describe_result
 from raftproof.judging.adapter.liveness import Stall, run_liveness_test
 from raftproof.judging.adapter.protocol import (
     Adapter,
@@ -27,6 +26,7 @@ from raftproof.judging.adapter.protocol import (
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
 from raftproof.judging.adapter.reproductions.saved_schedules import describe_run
 from raftproof.judging.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
+from raftproof.judging.adapter.step_descriptions import describe_event, describe_result
 from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError

@@ -14,7 +14,7 @@ from raftproof.common.version import __version__
 from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import describe_failure
-from raftproof.kit.python.observed import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.timers import ObservedLoopServer, measure_timing
 

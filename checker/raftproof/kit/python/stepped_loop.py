@@ -17,7 +17,7 @@ from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
 from raftproof.kit.python.failures import is_runtime
-from raftproof.kit.python.unread import ErrorContext, UnreadExceptions
+from raftproof.kit.python.unread_exceptions import ErrorContext, UnreadExceptions
 
 MAX_CALLBACKS = 100_000
 

@@ -21,7 +21,7 @@ from raftproof.kit.python.event_loop import (
     fail_call,
     result_of,
 )
-from raftproof.kit.python.observed import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.stepped_loop import SteppedLoop
 

@@ -8,6 +8,7 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds, safety
 from raftproof.checking.raft.properties import on_request
 from raftproof.judging.adapter import cluster
+from raftproof.judging.adapter.liveness import stall_detection
 from raftproof.judging.trace import properties as trace_properties
 from raftspec import properties
 from raftspec.proof import RAFT
@@ -18,7 +19,7 @@ MODEL_CHECKED = (*safety(Bounds(), Raft), *on_request(Bounds()))
 def test_the_catalogue_has_exactly_the_checked_properties() -> None:
     proved = {each.name for each in (*RAFT.safety, *RAFT.steps)}
     explored = {each.name for each in MODEL_CHECKED}
-    source = "".join(map(inspect.getsource, (trace_properties, cluster, recovery)))
+    source = "".join(map(inspect.getsource, (trace_properties, cluster, stall_detection)))
     constants = set(re.findall(r"\bproperties\.([A-Z_]+)\b", source)) - {"CATALOGUE"}
     judged = {getattr(properties, constant).name for constant in constants}
     assert proved | explored | judged | set(INVARIANTS) == set(properties.CATALOGUE)

@@ -15,8 +15,8 @@ from raftproof.judging.adapter import ScriptedCluster, replay_schedule
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness.stall_detection import MAX_LOOP_EVENTS, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.queued_reference import queued_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.judging.adapter.reference.write_queue import queued_adapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.reproduction import violation_symptom
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule

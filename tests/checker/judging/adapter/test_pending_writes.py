@@ -15,8 +15,8 @@ from raftimpl.core.types import durable
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, UnsupportedSetupError
-from raftproof.judging.adapter.queued_reference import WRITE_MUTANTS, QueuedServer, QueuedWrite, queued_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reference.write_queue import WRITE_MUTANTS, QueuedServer, QueuedWrite, queued_adapter
 from raftproof.judging.report.adapters import coverage_sections
 from raftproof.judging.trace.api import judge_trace
 from raftproof.kit import Cluster

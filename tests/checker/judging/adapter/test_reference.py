@@ -7,8 +7,8 @@ import pytest
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
-from raftproof.judging.adapter.queued_reference import queued_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reference.write_queue import queued_adapter
 from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import COMMAND, Ask, Changed, sampled

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from raftproof.judging.adapter import judge_adapter
-from raftproof.judging.adapter import reference as reference_adapter
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reference import server as reference_adapter
 from raftproof.judging.adapter.suite.batch_kinds import SCRIPTS
 from raftproof.oracle.errors import NoResponseError
 from raftproof.pytest_plugin import Judge

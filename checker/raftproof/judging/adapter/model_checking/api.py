@@ -26,7 +26,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     violation_symptom,
 )
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
-from raftproof.judging.adapter.starting import AdapterOrCommand, running
+from raftproof.judging.adapter.startup import AdapterOrCommand, running
 from raftproof.judging.findings.budget import OUT_OF_TIME
 from raftproof.judging.findings.merging import merge_findings
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom

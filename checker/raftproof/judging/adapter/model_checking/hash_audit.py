@@ -11,7 +11,6 @@ from functools import cache
 from itertools import zip_longest
 from typing import Any
 
-from raftproof.judging.adapter.descriptions import describe_result
 from raftproof.judging.adapter.model_checking.library_states import (
     Library,
     LibraryInput,
@@ -23,6 +22,7 @@ from raftproof.judging.adapter.model_checking.library_states import (
     too_coarse,
 )
 from raftproof.judging.adapter.model_checking.state_dumps import field_lines
+from raftproof.judging.adapter.step_descriptions import describe_result
 
 WALK_MOVES = 16
 

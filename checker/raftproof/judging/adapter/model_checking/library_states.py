@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftproof.judging.adapter.descriptions import describe_input
 from raftproof.judging.adapter.model_checking.reported_state import ReportedView, Viewer
 from raftproof.judging.adapter.protocol import (
     Adapter,
@@ -22,6 +21,7 @@ from raftproof.judging.adapter.protocol import (
     StoppedError,
     shown,
 )
+from raftproof.judging.adapter.step_descriptions import describe_input
 from raftproof.oracle.steps import Message, TraceStep
 
 Request = Mapping[str, Any]

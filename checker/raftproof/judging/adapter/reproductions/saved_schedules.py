@@ -12,10 +12,10 @@ from raftproof.common.files import write_file
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.cluster import PAUSE_EVENTS, AdapterCluster
-from raftproof.judging.adapter.descriptions import describe_input, describe_result, describe_step
 from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps, steps_until
+from raftproof.judging.adapter.step_descriptions import describe_input, describe_result, describe_step
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judging.judgement import Violation
 from raftproof.model import Network

@@ -21,7 +21,7 @@ from raftproof.judging.adapter.protocol import (
     StoppedError,
 )
 from raftproof.judging.adapter.schedules import macro_steps
-from raftproof.judging.adapter.starting import AdapterOrCommand, running
+from raftproof.judging.adapter.startup import AdapterOrCommand, running
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import Message

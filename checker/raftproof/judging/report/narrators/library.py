@@ -9,10 +9,10 @@ from raftproof.checking.report.labels import PlainLabels
 from raftproof.checking.report.narrator import Narrator
 from raftproof.checking.report.raft_narrator import values_of
 from raftproof.common.wording import counted
-from raftproof.judging.adapter.descriptions import describe_result
 from raftproof.judging.adapter.model_checking.library_states import ReportedSteps
 from raftproof.judging.adapter.model_checking.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
 from raftproof.judging.adapter.model_checking.system import node_of
+from raftproof.judging.adapter.step_descriptions import describe_result
 from raftproof.judging.trace.server_validator import ServerValidator
 from raftproof.model import Deliver, Property, Send
 from raftproof.narration.records import NarratedStep, Note, ShownEntry, ShownMessage, ShownState

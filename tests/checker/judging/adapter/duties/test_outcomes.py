@@ -14,8 +14,8 @@ from raftproof.judging.adapter.api import write_baseline
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.queued_reference import QueuedServer
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.judging.adapter.reference.write_queue import QueuedServer
 from raftproof.judging.adapter.schedules.macro_steps import (
     campaign,
     commits_write,

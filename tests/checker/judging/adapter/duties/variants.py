@@ -10,8 +10,8 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter.protocol import Adapter
-from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer, configuration_record
-from raftproof.judging.adapter.reference_timers import MAX_ELECTION_TICKS
+from raftproof.judging.adapter.reference.server import ReferenceAdapter, ReferenceServer, configuration_record
+from raftproof.judging.adapter.reference.timers import MAX_ELECTION_TICKS
 from raftproof.kit import Cluster, Host, Json
 
 LEADER = core.Role.LEADER

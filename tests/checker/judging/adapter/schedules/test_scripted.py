@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from raftproof.judging.adapter import ScriptedCluster
-from raftproof.judging.adapter import reference as reference_adapter
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, single_entries
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reference import server as reference_adapter
 from raftproof.judging.adapter.replay import Schedule, replay
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError

@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.queued_reference import QueuedServer
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reference.write_queue import QueuedServer
 from raftproof.judging.adapter.replay import Schedule, replay
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import EVERYONE, NEWCOMER, Milestone, Selector, Tape, TapeOperation

@@ -8,7 +8,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceServer
-from raftproof.judging.adapter.reference_timers import HEARTBEAT_TICKS
+from raftproof.judging.adapter.reference.timers import HEARTBEAT_TICKS
 from raftproof.kit import Server
 from tests.checker.judging.adapter.duties.variants import adapter_of
 

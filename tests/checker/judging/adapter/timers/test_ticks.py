@@ -14,7 +14,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.judging.adapter.reference_timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
+from raftproof.judging.adapter.reference.timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.reproduction import violation_symptom
 from raftproof.judging.report.adapters import adapter_report

@@ -1,4 +1,4 @@
-"""An adapter for the core with a write queue: `python -m raftproof.judging.adapter.queued_reference`.
+"""An adapter for the core with a write queue: `python -m raftproof.judging.adapter.reference.write_queue`.
 
 Our own driver takes no input while it writes. This server keeps taking inputs, as many production libraries do. It
 demonstrates an adapter with pending writes, and the rules that such a library must follow. Each of its mutants breaks

@@ -16,7 +16,7 @@ from raftproof.checking.raft.process import applied_after, saved, whole
 from raftproof.checking.raft.rules import variant_name, variant_named, variant_text
 from raftproof.common.errors import RaftproofError
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.reference_timers import CLOCK, ReferenceTimers
+from raftproof.judging.adapter.reference.timers import CLOCK, ReferenceTimers
 from raftproof.kit import Cluster, Host, Json, Server, serve
 
 BATCH = 2
@@ -186,7 +186,3 @@ def main() -> None:
     except RaftproofError as error:
         parser.error(str(error))
     serve(ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}"))
-
-
-if __name__ == "__main__":
-    main()
