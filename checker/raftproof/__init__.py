@@ -16,6 +16,28 @@
 
 The names exported here are the public API. Each name is imported on first use, because pytest loads this package in
 every run for its plugin, and a server must not load numpy or Z3.
+
+Each use has its own folder. Read the docstring of the one that you need first, or follow a command from `cli`.
+
+    checking/     explores every behaviour of small clusters, of Raft or of your own model
+    proving/      proves safety, liveness and quorum rules with Z3
+    judging/      finds the bugs of other implementations, from adapters, traces and histories
+    serving/      runs our own servers, and tests them under faults
+    cli/          the command line of all four
+
+Users build on these:
+
+    model/        processes, networks and properties; `clients` adds linearizability as a property
+    kit/          the kits and templates for writing an adapter, in every language
+    testing/      tests of a Raft in Python, with Hypothesis; `pytest_plugin` offers the judges as a fixture
+
+The uses share these:
+
+    oracle/       explains a server's step by actions of the specification
+    narration/    describes a behaviour as text, as a diagram or as a web page
+    common/       verdicts, errors, limits, files, worker processes and the layout of reports
+
+The specification is in the package `raftspec`, and our implementation is in `raftimpl`.
 """
 
 from numbers import Integral

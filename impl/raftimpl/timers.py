@@ -50,7 +50,7 @@ class TimerState(core.Value, frozen=True):
     silences: tuple[tuple[int, float], ...] = ()
     """A leader's peers in the order of their ids, each with the time since its last answer."""
     has_lost_quorum: bool = False
-    """Whether this leader was told to step down. The core does so in its next round, which a hanging disk delays."""
+    """Whether this leader was told to step down. A hanging disk may keep the core from doing so at once."""
     has_had_grace: bool = False
     """Whether a pause has already extended the current timeout."""
     leaderless_for: float = 0
@@ -174,7 +174,7 @@ class Timers:
     def live_leader(self, timers: TimerState, state: core.ServerState) -> int | None:
         """Return the leader, or None if it has long been silent, or if this server leads but has lost its quorum.
 
-        The core remembers such a leader if this server is a learner, or if its rounds wait for a hanging disk.
+        The core remembers such a leader if this server is a learner, or if its driver waits for a hanging disk.
         """
         is_lost = timers.has_lost_quorum if leads(state) else self.is_leaderless(timers, state)
         return None if is_lost else state.leader_id

@@ -103,13 +103,13 @@ def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine
 def exploration_progress(progress: SearchProgress) -> str:
     if progress.note:
         return f"{progress.note} ({progress.seconds:.0f} s)"
-    round_text = f"round {progress.round}: " if progress.round > 1 else ""
+    phase_text = f"phase {progress.phase}: " if progress.phase > 1 else ""
     states = counted_states(progress.states, progress.is_abstract)
     if progress.activity:
         return f"{progress.activity}, after {states} ({progress.seconds:.0f} s)"
     depth = depth_text(progress.depth, progress.is_abstract)
     return (
-        f"{round_text}{states} so far ({rate(progress.states, progress.seconds)}), "
+        f"{phase_text}{states} so far ({rate(progress.states, progress.seconds)}), "
         f"{progress.frontier:,} to explore, {progress.transitions:,} transitions, {depth}, "
         f"{progress.seconds:.0f} s"
     )

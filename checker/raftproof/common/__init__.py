@@ -1,1 +1,8 @@
-"""Errors, verdicts, limits, files and worker processes, which every use needs."""
+"""Errors, verdicts, limits, files and worker processes, which every use needs.
+
+Read `verdict` first: it defines when a result may be positive. `errors` says who is at fault when there is no result.
+
+A search stays within a `budget`, draws from `randomness`, runs its `tasks` in worker processes, and shrinks a failure
+by `delta_debugging`. The user's input passes through `arguments`, `imports`, `files`, `lines` and `saved_files`.
+`report` and `wording` help to present the result.
+"""

@@ -64,8 +64,8 @@ def used_memory() -> int:
 class SearchProgress:
     """A progress report from a running search.
 
-    To decide liveness or deadlock, `check` may go through the states a second time. That increments `round` and resets
-    the counts. `judge_history` is in round 2 while it explains a violation that it has found.
+    To decide liveness or deadlock, `check` may go through the states a second time. That increments `phase` and resets
+    the counts. `judge_history` is in phase 2 while it explains a violation that it has found.
     """
 
     states: int
@@ -79,7 +79,7 @@ class SearchProgress:
     """The name of a slow task, such as compiling, that the search is waiting for. If the note is not empty, the
     statistics in this report should be ignored."""
 
-    round: int = 1
+    phase: int = 1
     is_abstract: bool = False
     """Whether `states` and `depth` refer to abstract states; see `Result.is_abstract`."""
 
@@ -204,7 +204,7 @@ class Budget:
         self._start = time.monotonic()
         self._reported = self._start
         self._counted_from = SEARCH_CLOCK.now()
-        self.round = 1
+        self.phase = 1
         self.activity = ""
 
     def continue_from(self, earlier: "Budget") -> None:
@@ -245,7 +245,7 @@ class Budget:
                     depth,
                     frontier,
                     now - self._start,
-                    round=self.round,
+                    phase=self.phase,
                     is_abstract=self._is_abstract,
                     activity=self.activity,
                 )

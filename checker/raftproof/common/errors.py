@@ -64,7 +64,7 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
         >>> print(unknown_name("mode", "quick", ["abstraction", "bfs"]))
         unknown mode 'quick': expected one of abstraction, bfs
     """
-    by_lower_case = {each.lower(): each for each in known}
+    by_lower_case = {candidate.lower(): candidate for candidate in known}
     wanted = str(name).lower()
     similar = get_close_matches(wanted, by_lower_case, n=1, cutoff=MIN_SIMILARITY)
     if similar:

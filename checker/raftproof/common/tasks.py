@@ -8,7 +8,7 @@ tasks takes a `Tasks`, so it needs no separate single-process path. `tasks_on` c
 and --ray.
 
 Importing raftproof takes longer than many tasks, so local workers are reused. A task that needs a new process runs in a
-fork of a *fork server*: a worker that has imported our own modules, but never unpickles or executes a task itself.
+fork of a fork server: a worker that has imported our own modules, but never unpickles or executes a task itself.
 """
 
 import gc
@@ -289,7 +289,7 @@ def pickle_with_modules(task: object) -> bytes:
 class WorkerPool:
     """Child processes that execute tasks. Unlike those of multiprocessing, they end with this one, even after kill -9.
 
-    That works by a *lifeline*: a pipe to which nobody writes. Only this process has its writing end, and each worker
+    The workers watch a pipe to which nobody writes. Only this process has its writing end, and each worker
     waits for the end of the file. Closing the pipe also cancels all tasks.
     """
 
@@ -297,7 +297,7 @@ class WorkerPool:
         # A cancelled worker ends at once, and cannot delete its temporary files. So they are all in this directory.
         self._temporary = TemporaryDirectory(prefix="raftproof-workers-", ignore_cleanup_errors=True)
         self._threads = ThreadPoolExecutor(width)
-        self._lifeline_reader, self._lifeline_writer = os.pipe()
+        self._exit_pipe_reader, self._exit_pipe_writer = os.pipe()
         self._idle_workers: list[subprocess.Popen[bytes]] = []
         self._idle_fork_servers: list[subprocess.Popen[bytes]] = []
 
@@ -323,20 +323,20 @@ class WorkerPool:
         raise WorkerLostError(f"the process ended with status {worker.returncode}")
 
     def _new_worker(self, main: Callable[[int], None]) -> subprocess.Popen[bytes]:
-        lifeline = self._lifeline_reader
+        exit_pipe = self._exit_pipe_reader
         return subprocess.Popen(
-            interpreter_command("-c", f"from {__name__} import {main.__name__}; {main.__name__}({lifeline})"),
+            interpreter_command("-c", f"from {__name__} import {main.__name__}; {main.__name__}({exit_pipe})"),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env=environment_with_import_path() | {"TMPDIR": self._temporary.name},
-            pass_fds=[lifeline],
+            pass_fds=[exit_pipe],
             process_group=0,  # Ctrl-C reaches only this process, which reports the results so far
         )
 
     def close(self) -> None:
-        os.close(self._lifeline_writer)
+        os.close(self._exit_pipe_writer)
         self._threads.shutdown(cancel_futures=True)
-        os.close(self._lifeline_reader)
+        os.close(self._exit_pipe_reader)
         for worker in (*self._idle_workers, *self._idle_fork_servers):
             stop(worker)
         self._temporary.cleanup()
@@ -371,23 +371,23 @@ def stop(worker: subprocess.Popen[bytes]) -> None:
     worker.wait()
 
 
-def work(lifeline: int) -> None:
-    """Execute the tasks on stdin, and write their outcomes to stdout. Stop when the pipe `lifeline` is closed."""
-    exit_when_closed(lifeline)
+def work(exit_pipe: int) -> None:
+    """Execute the tasks on stdin, and write their outcomes to stdout. Stop when `exit_pipe` is closed."""
+    exit_when_closed(exit_pipe)
     with task_pipes() as (tasks, outcomes):
         while tasks.peek(1):
             answer(pickle.load(tasks), outcomes)
     exit_worker()
 
 
-def serve_forks(lifeline: int) -> None:
+def serve_forks(exit_pipe: int) -> None:
     """Like `work`, but execute each task in a new fork. Where forking is unsafe, execute a single task and exit.
 
-    The server needs no thread for the lifeline: it waits either for stdin or for a child that watches the lifeline.
+    The server needs no thread for the exit pipe: it waits either for stdin or for a child that watches the exit pipe.
     """
     os.environ["OPENBLAS_NUM_THREADS"] = "1"  # otherwise importing numpy starts threads
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the caller ignores this signal, exit statuses are discarded
-    server_lifeline, server_lifeline_writer = os.pipe()
+    server_exit_pipe, server_exit_pipe_writer = os.pipe()
     with task_pipes() as (tasks, outcomes):
         while tasks.peek(1):
             modules, task = pickle.load(tasks)
@@ -396,13 +396,13 @@ def serve_forks(lifeline: int) -> None:
                     preload(module)
                 source_digest()
             if not can_fork():  # an import may have started a thread
-                answer_and_exit(task, outcomes, lifeline)
+                answer_and_exit(task, outcomes, exit_pipe)
             gc.freeze()  # a collection in the child would write to the shared objects, and so copy their pages
             child = os.fork()
             if child == 0:
-                os.close(server_lifeline_writer)
-                exit_when_closed(server_lifeline)
-                answer_and_exit(task, outcomes, lifeline)
+                os.close(server_exit_pipe_writer)
+                exit_when_closed(server_exit_pipe)
+                answer_and_exit(task, outcomes, exit_pipe)
             wait_for_answer(child)
             with suppress(BrokenPipeError):
                 os.write(outcomes.fileno(), READY)
@@ -452,16 +452,16 @@ def answer(task: tuple[Any, ...], outcomes: BinaryIO) -> None:
     outcomes.flush()
 
 
-def answer_and_exit(task: bytes, outcomes: BinaryIO, lifeline: int) -> NoReturn:
-    exit_when_closed(lifeline)
+def answer_and_exit(task: bytes, outcomes: BinaryIO, exit_pipe: int) -> NoReturn:
+    exit_when_closed(exit_pipe)
     EXITS_AFTER_TASK.set()
     answer(pickle.loads(task), outcomes)
     exit_worker(ANSWERED_STATUS)
 
 
-def exit_when_closed(lifeline: int) -> None:
+def exit_when_closed(exit_pipe: int) -> None:
     def watch() -> None:
-        os.read(lifeline, 1)
+        os.read(exit_pipe, 1)
         exit_worker()
 
     threading.Thread(target=watch, daemon=True).start()

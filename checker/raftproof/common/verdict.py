@@ -1,4 +1,4 @@
-"""The verdicts that all commands share, and the one rule that decides between them.
+"""The verdicts that all commands share, and the only code that decides between them.
 
 **A verdict is positive only if the command has seen nothing that contradicts the claim or leaves part of it open.** No
 result stores its verdict. Instead, each result type reports a `Conclusion`: the claim that was asked for, what was

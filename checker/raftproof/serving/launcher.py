@@ -178,7 +178,7 @@ def has_served(log: Path) -> bool:
 def start_cluster(directory: Path, ports: Sequence[Ports], more_options: Sequence[str] = ()) -> list[ServerProcess]:
     """Start the servers s0, s1, ... Each has its data and its log in the directory.
 
-    A server whose data was deleted is left out, because it must not return under its old name.
+    A server whose data was deleted is skipped, because it must not return under its old name.
     """
     ports_by_name = dict(zip(server_names(len(ports)), ports, strict=True))
     peer_ports = {name: own.peer for name, own in ports_by_name.items()}

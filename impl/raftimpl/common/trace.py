@@ -152,7 +152,7 @@ def message_record(names: Sequence[str], sender: int, to: int, message: core.Mes
 def message_fields(names: Sequence[str], message: core.Message) -> tuple[str, Json]:  # noqa: C901 - one case for each
     """Return the type and the fields of a message; "Other" if it is not in the specification.
 
-    The heartbeat round and the index hint of a rejection are left out.
+    The heartbeat round and the index hint of a rejection are omitted.
     """
     match message:
         case core.RequestVote():

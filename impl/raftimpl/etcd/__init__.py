@@ -5,5 +5,6 @@
 
 A request arrives in `wire`, as gRPC or as JSON. Both protocols call the same `service.ApiMethod`, whose handler is in
 `services` or `watch`. The handler converts the message (`conversion`) and calls the backend. All of this runs on the
-server's event loop, so large requests are processed in slices (`fairness`). `metrics` exports Prometheus metrics.
+server's event loop, so large requests are processed in slices (`fairness`). `metrics` exports Prometheus metrics,
+and `health_checks` answers load balancers.
 """

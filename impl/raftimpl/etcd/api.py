@@ -1,4 +1,4 @@
-"""The API server, which serves all services, the health probes, /version and /metrics on the client addresses."""
+"""The API server, which serves all services, the health checks, /version and /metrics on the client addresses."""
 
 import asyncio
 import json
@@ -13,7 +13,7 @@ from raftimpl.common.net.certificate_expiry import ExpiryMonitor
 from raftimpl.common.net.listener import Address
 from raftimpl.common.net.tls import TlsFiles
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.health_checks import PROBES, health_methods, probe
+from raftimpl.etcd.health_checks import HEALTH_PATHS, answer_health_check, health_methods
 from raftimpl.etcd.http2.headers import Headers
 from raftimpl.etcd.http2.protocol import Stream
 from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
@@ -39,7 +39,7 @@ STOP_CHECK_S = 0.01
 VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0", "raftproof": __version__}
 """The etcd versions that clients check, and the version of raftproof."""
 
-PAGES = ("/version", "/metrics", *PROBES)
+PAGES = ("/version", "/metrics", *HEALTH_PATHS)
 
 MAX_MONITORS = 20
 """Connections to an address that has only the pages. They use the reserved file descriptors."""
@@ -48,10 +48,10 @@ MAX_MONITORS = 20
 def is_monitoring(request: HttpRequest) -> bool:
     """Return whether a request at a metrics address is exempt from --host-whitelist.
 
-    Kubelets and Prometheus use a pod's address, which cannot be listed in advance. Probes reveal nothing, and DNS
-    rebinding, by which a web page could read /metrics, needs a host name.
+    Kubelets and Prometheus use a pod's address, which cannot be listed in advance. Health checks reveal nothing, and
+    DNS rebinding, by which a web page could read /metrics, needs a host name.
     """
-    return request.path in PROBES or is_ip_address(host_of(request))
+    return request.path in HEALTH_PATHS or is_ip_address(host_of(request))
 
 
 class ApiServer:
@@ -131,10 +131,10 @@ class ApiServer:
             return HttpResponse(HTTPStatus.OK, json.dumps(VERSIONS, separators=(",", ":")).encode(), JSON)
         if request.path == "/metrics":
             return HttpResponse(HTTPStatus.OK, generate_latest(self._metrics), METRICS_TYPE)
-        return await probe(self._backend, request)
+        return await answer_health_check(self._backend, request)
 
     async def serve_pages(self, address: Address, with_tls: bool) -> None:
-        """Serve metrics and probes at another address, without access to the store. Raises OSError."""
+        """Serve metrics and health checks at another address, without access to the store. Raises OSError."""
         pages = BrowserGuard(self._page, self._browsers, with_tls, is_monitoring)
         monitors = Connections(pages, partial(Http2PageHandler, application=pages))
         monitors.max_connections = MAX_MONITORS

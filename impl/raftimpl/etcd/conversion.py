@@ -62,8 +62,8 @@ def txn_request(message: rpc.TxnRequest, max_operations: int, level: int = 1) ->
         raise nested_too_deep()
     return store.Txn(
         tuple(map(compare, message.compare)),
-        tuple(operation(each, max_operations - count, level) for each in message.success),
-        tuple(operation(each, max_operations - count, level) for each in message.failure),
+        tuple(operation(child, max_operations - count, level) for child in message.success),
+        tuple(operation(child, max_operations - count, level) for child in message.failure),
     )
 
 
@@ -81,10 +81,10 @@ def count_operations(message: rpc.TxnRequest, max_txn_ops: int) -> int:
 
 
 def all_operations(message: rpc.TxnRequest) -> Iterator[rpc.RequestOp]:
-    for each in chain(message.success, message.failure):
-        yield each
-        if each.HasField("request_txn"):
-            yield from all_operations(each.request_txn)
+    for child in chain(message.success, message.failure):
+        yield child
+        if child.HasField("request_txn"):
+            yield from all_operations(child.request_txn)
 
 
 def operation(message: rpc.RequestOp, max_operations: int, level: int) -> store.Operation:
@@ -164,11 +164,11 @@ def fill_delete_range_response(message: rpc.DeleteRangeResponse, response: store
 def fill_txn_response(message: rpc.TxnResponse, response: store.TxnResponse) -> Steps[None]:
     """Set the responses to the operations. Their headers contain only the revision."""
     message.succeeded = response.succeeded
-    for each in response.responses:
-        conversion = RESPONSES[type(each)]
+    for result in response.responses:
+        conversion = RESPONSES[type(result)]
         inner = getattr(message.responses.add(), conversion.txn_field)
-        inner.header.revision = each.revision
-        yield from conversion.fill(inner, each)
+        inner.header.revision = result.revision
+        yield from conversion.fill(inner, result)
 
 
 class ResponseConversion(NamedTuple):

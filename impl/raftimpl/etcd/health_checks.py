@@ -1,4 +1,4 @@
-"""Health probes: the /health, /livez and /readyz endpoints, and the grpc.health.v1.Health service."""
+"""Health checks: the /health, /livez and /readyz endpoints, and the grpc.health.v1.Health service."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,7 +21,7 @@ CHECKS = {
     "/readyz": ["data_corruption", "serializable_read", "linearizable_read", "non_learner"],
 }
 CHECKS |= {f"{path}/{check}": [check] for path, checks in CHECKS.items() for check in checks}
-PROBES = ("/health", *CHECKS)
+HEALTH_PATHS = ("/health", *CHECKS)
 
 # Values of grpc.health.v1.HealthCheckResponse.ServingStatus
 SERVING = 1
@@ -31,11 +31,11 @@ SERVICE_UNKNOWN = 3
 STATUS_POLL_S = 1.0
 
 DISPUTE = "ALARM CORRUPT (undecided): the servers' data differs, and no majority has decided which is right"
-"""The probes report a dispute but still pass, because a load balancer would otherwise remove every server."""
+"""The checks report a dispute but still pass, because a load balancer would otherwise remove every server."""
 
 
-async def probe(backend: Backend, request: HttpRequest) -> HttpResponse:
-    """Answer a request for one of PROBES."""
+async def answer_health_check(backend: Backend, request: HttpRequest) -> HttpResponse:
+    """Answer a request for one of HEALTH_PATHS."""
     query = parse_qs(request.query, keep_blank_values=True)
     excluded = query.get("exclude", [])
     if request.path == "/health":

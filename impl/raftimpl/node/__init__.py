@@ -1,15 +1,18 @@
 """Raft as a library: replicate your own `StateMachine` with a `Node`. See docs/guides/library.md.
 
-The names in `__all__` are public. The modules form layers, and each layer imports only from the layers below it:
+Read `api` first. The names in `__all__` are public.
+
+The modules form layers, and each layer imports only from the layers below it:
 
     blocking, metrics        `BlockingNode`, for threaded programs; the Prometheus collector
     api                      `Node`: start, requests and shutdown
     backups, status          backup and restore; node status and readiness
-    bootstrap, changes       the first start of a member; membership changes
+    bootstrap, salvage       the first start of a member; saving the data of a damaged directory
+    membership_changes       carries out a change, from request to commit
     transport/               TCP and TLS between nodes, and the admission of peers
     driver/                  runs the core; `driver.interfaces` defines its disk and its transport
     configuration            the options, and the members of a new cluster
-    storage/, membership     the data directory, with the log and the snapshots; the rules for membership changes
+    storage/, membership     the data directory, with the log and the snapshots; which changes are allowed
     replica                  applies each batch of commands once to the state machine
     disk_machine             a state machine in files, and its thread
     checksums, machine, records, errors, limits

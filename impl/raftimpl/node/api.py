@@ -85,7 +85,7 @@ class Node(Generic[Machine]):
     Attributes:
         configuration: The settings that the node was started with, and the members recorded on disk.
         driver: The node's internals, exposed for simulations and tests. Not part of the public API.
-        readiness: The probe behind `NodeStatus.is_ready`. Not part of the public API.
+        readiness: The health check behind `NodeStatus.is_ready`. Not part of the public API.
     """
 
     def __init__(
@@ -102,9 +102,9 @@ class Node(Generic[Machine]):
         self._system = system
         self._changes = MemberChanges(configuration, driver, transport)
         self.readiness = Readiness(driver)
-        self._rounds = asyncio.create_task(driver.run())
-        duties = (self._complete_join, self.readiness.keep_probing, self._resign_when_unfit)
-        self._background = [asyncio.create_task(duty()) for duty in duties]
+        self._driver_task = asyncio.create_task(driver.run())
+        jobs = (self._complete_join, self.readiness.keep_checking, self._resign_when_unfit)
+        self._background = [asyncio.create_task(duty()) for duty in jobs]
         # This task owns the port and the files, so an error releases them too.
         self._running = asyncio.create_task(self._run(files))
 
@@ -229,7 +229,7 @@ class Node(Generic[Machine]):
         try:
             await self.driver.stopping.wait()
         finally:
-            tasks = [self._rounds, *self._background]
+            tasks = [self._driver_task, *self._background]
             await shut_down(self.driver, tasks, self._transport.close, files, self._system, self.configuration.data_dir)
         if self.driver.failure:
             raise self.driver.failure

@@ -56,7 +56,7 @@ def configuration_for(
     data_dir = Path(data_dir)
     listen_url = parse_url("listen", listen or peers[name])
     scheme = "https" if tls else "http"
-    for url in (listen_url, *(each[0] for each in urls.values())):
+    for url in (listen_url, *(peer_urls[0] for peer_urls in urls.values())):
         if url.scheme != scheme:
             raise ConfigurationError(f"invalid URL {url}: expected {scheme}, because tls is {'set' if tls else 'None'}")
     if tls:
@@ -80,7 +80,7 @@ def peer_urls(name: str, peers: Mapping[str, str]) -> dict[str, list[Url]]:
         raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
     if name not in peers:
         raise ConfigurationError(f"invalid name {name!r}: expected one of the peers, {', '.join(peers)}")
-    return {each: [parse_url(f"URL of {each}", url)] for each, url in peers.items()}
+    return {peer: [parse_url(f"URL of {peer}", url)] for peer, url in peers.items()}
 
 
 def require_type(name: str, value: object, kind: type | UnionType, expected: str) -> None:

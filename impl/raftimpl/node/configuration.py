@@ -95,7 +95,7 @@ def initial_members(option: str, urls: Mapping[str, Sequence[Url]], name: str, t
 
     Members are sorted by name, so that all servers number them alike. Raises ConfigurationError, naming the `option`.
     """
-    addresses = [address for each in urls.values() for address in each]
+    addresses = [address for peer_urls in urls.values() for address in peer_urls]
     for address in addresses:
         if addresses.count(address) > 1:
             raise ConfigurationError(f"invalid {option}: {address} occurs twice; each server needs its own URL")
@@ -103,8 +103,8 @@ def initial_members(option: str, urls: Mapping[str, Sequence[Url]], name: str, t
         raise ConfigurationError(f"invalid {option}: expected 1 to {MAX_SERVERS} servers, got {len(urls)}")
     names = sorted(urls)
     servers = tuple(
-        Member(number, id_of(token, "member", each), each, tuple(map(str, urls[each])))
-        for number, each in enumerate(names)
+        Member(number, id_of(token, "member", peer), peer, tuple(map(str, urls[peer])))
+        for number, peer in enumerate(names)
     )
     return Members(id_of(token, *names), names.index(name), len(servers), servers)
 

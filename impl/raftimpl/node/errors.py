@@ -22,7 +22,7 @@ class DiskError(RaftError):
 
 
 class DamageError(DiskError):
-    """A file in the data directory is damaged or missing. `description` is the message without the recovery advice."""
+    """A file in the data directory is damaged or missing. `description` is the message without the repair advice."""
 
     def __init__(self, description: str, advice: str = "") -> None:
         super().__init__(description, advice)

@@ -41,8 +41,8 @@ class Limits(NamedTuple):
       in flight to each follower.
     - `inputs`: how many incoming messages and other events the node may handle with a single fsync.
     - `input_bytes`: the maximum total size of queued messages from other servers.
-    - `unapplied_rounds`, `unapplied_bytes`: how many commits, and how many bytes, may be waiting for the state machine.
-      One commit can cover several entries. At either limit, the node stops accepting new entries.
+    - `unapplied_commits`, `unapplied_bytes`: how many commits, and how many bytes, may be waiting for the state
+      machine. One commit can cover several entries. At either limit, the node stops accepting new entries.
 
     Log compaction:
 
@@ -63,7 +63,7 @@ class Limits(NamedTuple):
     waiting_bytes: int = 128 << 20
     inputs: int = 256
     input_bytes: int = 32 << 20
-    unapplied_rounds: int = 20_000
+    unapplied_commits: int = 20_000
     snapshot_entries: int = 10_000
     snapshot_bytes: int = 64 << 20
     catch_up_entries: int = 1_000

@@ -1,4 +1,4 @@
-"""Membership rules, as pure functions: which role each member has, and which changes may be proposed.
+"""Membership decisions, as pure functions: which role each member has, and which changes may be proposed.
 
 Roles are recorded only in the core's configuration. Names, ids and URLs are stored in the replica, and are updated by
 the same log entries as the roles. A `MembershipView` combines both sources.
@@ -53,7 +53,7 @@ class MembershipView(NamedTuple):
 
     def find(self, member: int | str) -> Member:
         """Return the member with the given id or name. Raises RequestRefusedError unless exactly one member matches."""
-        found = [each for each in self.members.values() if member in (each.id, each.name)]
+        found = [candidate for candidate in self.members.values() if member in (candidate.id, candidate.name)]
         if member and len(found) == 1:
             return found[0]
         hint = f", but {len(found)} of that name: give the id" if member and found else ""

@@ -44,7 +44,7 @@ class MemberChanges:
                 view = driver.membership_view
                 change = decide(view)
                 if self._configuration.keeps_quorum:
-                    connected = {view.me} | {each for each in view.members if self._transport.is_connected(each)}
+                    connected = {view.me} | {peer for peer in view.members if self._transport.is_connected(peer)}
                     membership.require_quorum_after(view, change, connected)
                 if await self._propose(change):
                     await self._end_of_joint_consensus()

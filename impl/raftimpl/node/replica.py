@@ -168,7 +168,7 @@ class Replica:
     def awaits_cluster_id(self) -> bool:
         """Whether a ClusterId takes effect: only the first one does, and only before all batches.
 
-        This rule ensures that the id never changes after a client has written to the cluster.
+        This ensures that the id never changes after a client has written to the cluster.
         """
         return self.cluster_id is None and not self.sessions
 

@@ -14,7 +14,7 @@ from raftimpl.node.errors import RequestFailedError
 READY_ELECTION_TIMEOUTS = 4
 """How long a node counts as ready after a successful request, in election timeouts.
 
-Probes are one timeout apart, so each probe may take up to three timeouts.
+Health checks are one timeout apart, so each check may take up to three timeouts.
 """
 
 
@@ -97,14 +97,14 @@ class Readiness:
     """Checks whether a node can serve requests by performing a read, as etcd's /readyz does.
 
     A linearizable read needs a quorum, both directions of the link to the leader, all committed entries, the event loop
-    and the state machine, so a single probe detects a fault in any of them.
+    and the state machine, so a single health check detects a fault in any of them.
     """
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._now = running_clock(asyncio.get_running_loop())
         self._served_at = -math.inf
-        self.is_stalled = False  # a probe has failed, and no request has succeeded since then
+        self.is_stalled = False  # a health check has failed, and no request has succeeded since then
 
     @property
     def is_ready(self) -> bool:
@@ -117,15 +117,15 @@ class Readiness:
         self._served_at = self._now()
         self.is_stalled = False
 
-    async def keep_probing(self) -> None:
+    async def keep_checking(self) -> None:
         """Make a linearizable read once per election timeout, until cancelled."""
         driver = self._driver
         while True:
             try:
-                await driver.confirm_read(is_probe=True)
+                await driver.confirm_read(is_health_check=True)
             except RequestFailedError:
                 self.is_stalled = True
-                await asyncio.sleep(driver.timing.heartbeat_interval)  # so that a recovery is noticed at once
+                await asyncio.sleep(driver.timing.heartbeat_interval)  # so that the end of the fault is noticed at once
                 continue
             if on_disk := driver.replica.on_disk:  # a client's query may block the thread
                 await asyncio.wrap_future(on_disk.thread.submit(lambda: None))

@@ -18,7 +18,7 @@ def work_of(slices: int, done: list[int]) -> Generator[None, None, str]:
     return "result"
 
 
-def test_one_slice_is_done_in_each_round_of_the_loop() -> None:
+def test_one_slice_is_done_in_each_iteration_of_the_loop() -> None:
     async def scenario() -> None:
         done: list[int] = []
         works = [asyncio.ensure_future(in_slices(work_of(20, done))) for _ in range(10)]

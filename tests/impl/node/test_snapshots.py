@@ -135,7 +135,7 @@ async def test_runs_that_are_shorter_than_a_snapshot_keep_the_log_bounded(
     assert len(await a.items()) == 50
 
 
-@pytest.mark.parametrize("limit", [{"unapplied_rounds": 30}, {"unapplied_bytes": 400}])
+@pytest.mark.parametrize("limit", [{"unapplied_commits": 30}, {"unapplied_bytes": 400}])
 @on_hosts
 async def test_a_leader_whose_machine_hangs_hands_over_and_stops_its_log(hosts: Hosts, limit: dict[str, int]) -> None:
     a, b, _ = await hosts.begin(limits=SMALL._replace(**limit))

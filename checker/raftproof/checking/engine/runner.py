@@ -300,7 +300,7 @@ def _check_liveness(engine: Engine) -> None:
     properties = [checked for checked in engine.monitor.properties if checked.kind in kinds]
     if not properties or not engine.visited_all or engine.limit or engine.counterexample:
         return
-    engine.budget.round += 1
+    engine.budget.phase += 1
     try:
         behaviours = engine if isinstance(engine, Behaviours) else EventGraph(engine.semantics, engine.budget)
     except LimitError as error:

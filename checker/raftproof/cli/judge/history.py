@@ -153,7 +153,7 @@ def judge_with_progress(file: str, /, may_redraw: bool = True, **options: Any) -
 
 
 def search_progress(now: SearchProgress) -> str:
-    if now.round == EXPLANATION_PHASE:  # the counts belong to one of many trials, not to the history
+    if now.phase == EXPLANATION_PHASE:  # the counts belong to one of many trials, not to the history
         return f"found a violation, looking for a short counterexample, {now.seconds:.0f} s"
     return f"{now.states:,} configurations so far, operation {now.depth:,} of {now.frontier:,}, {now.seconds:.0f} s"
 

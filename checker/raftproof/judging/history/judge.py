@@ -258,7 +258,7 @@ class HistoryJudge:
         return replace(blank, checked=0, open_conditions=conditions, has_unconfirmed_violation=has_violation)
 
     def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
-        self.budget.round = 1
+        self.budget.phase = 1
         model = blank.model
         history = with_stale_reads_moved(blank.history, model)
         blank = replace(blank, history=history)
@@ -340,7 +340,7 @@ class HistoryJudge:
                 judgement, parts=judged, checked=count(decided), open_conditions=reached_limits(judged, model)
             )
 
-        self.budget.round = EXPLANATION_PHASE
+        self.budget.phase = EXPLANATION_PHASE
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
         first = min(impossible, key=lambda explanation: explanation.position)

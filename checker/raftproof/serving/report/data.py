@@ -211,8 +211,8 @@ def directory_lines(report: DirectoryReport, verbose: bool) -> list[str]:
     if hidden := len(report.damage) - len(shown_damage):
         rows.append(("damage", f"in {counted(hidden, 'more place')}, which `data inspect --verbose` lists"))
     vote = "no vote" if report.voted_for is None else f"voted for server number {report.voted_for}"
-    doubt = "" if report.knows_end else "; later terms and votes may be lost"
-    rows.append(("term", f"{report.current_term}, {vote}{doubt}"))
+    caveat = "" if report.knows_end else "; later terms and votes may be lost"
+    rows.append(("term", f"{report.current_term}, {vote}{caveat}"))
     rows.append(("readable", readable_text(report)))
     if report.store:
         rows.append(("store", f"revision {report.store.revision}, {counted(report.store.keys, 'key')}"))

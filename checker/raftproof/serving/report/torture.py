@@ -31,7 +31,7 @@ CHECKS = (
     "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start (simulated runs only)",
     "calls never hang; stopped nodes close their files; nodes can restart after a power failure (simulated runs only)",
     "corrupted state is detected by comparing replicas, with no false alarms (simulated runs only)",
-    "a retried request id has no further effect; embedded nodes survive long faults and interrupted recoveries "
+    "a retried request id has no further effect; embedded nodes survive long faults and interrupted repairs "
     "(simulated runs only)",
 )
 
@@ -175,7 +175,7 @@ def summary_lines(series: TortureSeries) -> Iterator[str]:
         "Faults": f"{faults.total():,} injected, of {counted(len(faults), 'kind')}",
     }
     if series.verdict != "violated":
-        rows["Checked"] = "linearizability, conformance to the specification, durability, recovery, and more"
+        rows["Checked"] = "linearizability, conformance to the specification, durability, liveness, and more"
     for title, text in rows.items():
         yield from wrapped(text, f"{title + ':':10}")
     if series.verdict != "violated":

@@ -1,7 +1,7 @@
 """Test clusters of complete servers under faults, as Jepsen does.
 
 `raftproof check` finds bugs in the core of Raft. This package finds bugs around it: in storage, restarts, membership,
-leases and watches. Start reading at `runs.py`. In a run,
+leases and watches. Read `runs` first. In a run,
 
 1. `nemesis` draws a schedule of faults from a seed,
 2. the faults are injected into a cluster, which runs in virtual time (`simulated`) or as real processes (`processes`),

@@ -38,7 +38,7 @@ class ServerMutant(NamedTuple):
     broken: type[Any]
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """A worker gets the name, because a class that combines a mutant with own rules cannot be pickled."""
+        """A worker gets the name, because a class that combines a mutant with custom rules cannot be pickled."""
         return mutant_named, (self.name,)
 
     @property
@@ -132,7 +132,7 @@ class ForgetsVote(Driver):
 class ConfirmsReadsAtOnce(Driver):
     """Linearizable reads are answered from the server's own state, without asking a quorum."""
 
-    async def confirm_read(self, is_probe: bool = False) -> None:
+    async def confirm_read(self, is_health_check: bool = False) -> None:
         """Return without asking a quorum."""
 
 
@@ -190,7 +190,7 @@ class NotifiesNoWatches(Driver):
         pass
 
 
-# Bugs in membership and recovery that this server once had
+# Bugs in membership and repairs that this server once had
 
 
 class ForgetsCommitIndex(DataDir):
@@ -294,7 +294,7 @@ class MixesClusters(TcpTransport):
         dialer._require_accepted = lambda handshake, answer, is_verified: trusting(handshake, answer)
 
 
-# Bugs under lasting faults and in interrupted recoveries that this server once had
+# Bugs under lasting faults and in interrupted repairs that this server once had
 
 
 class ResendsDamagedSnapshot(Driver):
@@ -368,7 +368,7 @@ MUTANTS |= {name: ServerMutant(name, mutant.variant) for name, mutant in CORE_MU
 
 
 def mutant_named(name: str) -> ServerMutant:
-    """Return the mutant or the own rules with that name. Raises UsageError for an unknown name."""
+    """Return the mutant or the custom rules with that name. Raises UsageError for an unknown name."""
     if split_name(name)[1]:
         return ServerMutant(name, variant_named(name))
     advice = suggest_by_topic(name) or "raftproof torture --mutant list prints all names"

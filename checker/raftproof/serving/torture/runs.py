@@ -1,4 +1,4 @@
-"""Runs of clusters under faults: clients, faults, recovery and checks.
+"""Runs of clusters under faults: clients, faults, the liveness test and other checks.
 
 A simulated run depends only on its seed, so every failure can be reproduced. With real processes, a seed reproduces the
 faults and the clients' requests, but not the result, because the timing of processes is random.
@@ -250,7 +250,7 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
                 tasks.create_task(client(number).run(end))
         if plan.cut:
             await check_and_end_cut(cluster, plan.cut, client)
-        violations = [violation async for violation in recovery_violations(cluster, client(FINAL_CLIENT))]
+        violations = [violation async for violation in liveness_violations(cluster, client(FINAL_CLIENT))]
     finally:
         replicas = await cluster.end()
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
@@ -310,7 +310,7 @@ async def heal_under_load(cluster: VirtualCluster, client: WorkloadClient) -> li
     return lagging
 
 
-async def recovery_violations(
+async def liveness_violations(
     cluster: VirtualCluster | RealCluster, client: WorkloadClient
 ) -> AsyncIterator[TortureViolation]:
     """End all faults; yield a violation for each part that does not recover."""
@@ -319,7 +319,7 @@ async def recovery_violations(
     elif lagging := await heal_under_load(cluster, client):
         after = f"after {cluster.catch_up_timeout_s:.0f} s of writes without faults"
         cluster.report("catch-up", f"{after}, {', '.join(lagging)}")  # before its consequences
-    timeout_s = cluster.recovery_timeout_s
+    timeout_s = cluster.liveness_timeout_s
     for server in range(cluster.servers):
         if await poll_until_gone(partial(client.fails_to_write, server), timeout_s):
             yield TortureViolation(

@@ -1,7 +1,7 @@
 """Merge the trace files of the servers (`raftimpl.node.driver.trace_recorder`) into one trace.
 
 The lines are ordered by logical clock, so a message is sent before it is received. Steps that waited for records which
-did not survive a crash are left out: no other server can have seen their effects.
+did not survive a crash are omitted: no other server can have seen their effects.
 """
 
 from collections import Counter
@@ -21,7 +21,7 @@ START = b'"event":"start"'
 def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source: str) -> Iterator[bytes]:
     """Yield the lines of a trace in the format raftproof/trace/1. `parts` are the lines of each server's file.
 
-    Raises msgspec.DecodeError for an invalid line. The last line of a file may be torn; it is left out.
+    Raises msgspec.DecodeError for an invalid line. The last line of a file may be torn; it is ignored.
     """
     yield msgspec.json.encode(trace.header(names, source=source)) + b"\n"
     steps_by_server = []

@@ -51,7 +51,7 @@ class PrivateDescriptors:
         self._changed.release()
 
     def after_fork_in_child(self) -> None:
-        descriptors = (self.files | {each.fileno() for each in self.sockets}) - {-1}
+        descriptors = (self.files | {sock.fileno() for sock in self.sockets}) - {-1}
         self._reset()
         if not descriptors:
             return

@@ -165,7 +165,7 @@ class TokenBucket:
 
 
 class Turns:
-    """Calls functions one after the other, each in a separate round of the event loop.
+    """Calls functions one after the other, each in a separate iteration of the event loop.
 
     A function that takes more than LONG_STEP_S is followed by a pause of `pause_ratio` times its duration.
     """
@@ -268,7 +268,7 @@ class SharedBudgets:
     def _watch_stalled(self) -> None:
         """After STALLED_TIMEOUT_S, close stalled connections if the budget is still exceeded."""
         if self._stall_check is None:
-            before = {each: each.bytes_read() for each in self._connections() if each.response_bytes}
+            before = {client: client.bytes_read() for client in self._connections() if client.response_bytes}
             loop = asyncio.get_running_loop()
             self._stall_check = loop.call_later(STALLED_TIMEOUT_S, self._close_stalled, before)
 
@@ -276,8 +276,8 @@ class SharedBudgets:
         self._stall_check = None
         limit = f"{MAX_RESPONSE_BYTES // MIB} MiB, and this client reads nothing"
         still_open = set(self._connections())
-        stalled = [each for each in before if each in still_open and each.bytes_read() == before[each]]
-        for connection in sorted(stalled, key=lambda each: each.response_bytes, reverse=True):
+        stalled = [client for client in before if client in still_open and client.bytes_read() == before[client]]
+        for connection in sorted(stalled, key=lambda client: client.response_bytes, reverse=True):
             if self.response_bytes > MAX_RESPONSE_BYTES or self._reserving.locked():
                 connection.shut_down(BudgetExceededError(BudgetName.ALL_RESPONSE_BYTES, limit))
         if self.response_bytes > MAX_RESPONSE_BYTES:

@@ -55,7 +55,7 @@ Accept = Callable[["Http2Connection", Stream, Headers], StreamHandler]
 
 
 class Http2Connection(asyncio.Protocol):
-    """An HTTP/2 connection of a client. Output is written once in each round of the event loop."""
+    """An HTTP/2 connection of a client. Output is written once in each iteration of the event loop."""
 
     def __init__(self, accept: Accept, open_connections: "set[Http2Connection]", shared: SharedBudgets) -> None:
         self._accept = accept

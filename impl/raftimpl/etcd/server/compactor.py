@@ -42,6 +42,6 @@ async def compact_regularly(node: Node[StoreMachine], retention: Retention) -> N
         while samples and samples[0].time <= loop.time() - retention.seconds:
             oldest = samples.popleft().revision - retention.revisions
         if node.leadership.is_leader and oldest > max(1, node.machine.store.compact_revision):
-            with suppress(RequestFailedError):  # there is no quorum: the next round tries again
+            with suppress(RequestFailedError):  # there is no quorum: the next iteration tries again
                 await node.propose(Compaction(oldest))
         await asyncio.sleep(interval_s)

@@ -64,7 +64,7 @@ class Lessor:
             self._deadlines[answer.id] = deadline
             heappush(self._queue, deadline)
             if len(self._queue) > self._max_queue:
-                self._set_deadlines({id: each for id, each in self._deadlines.items() if self._is_alive(each)})
+                self._set_deadlines({id: kept for id, kept in self._deadlines.items() if self._is_alive(kept)})
 
     def _is_alive(self, deadline: Deadline) -> bool:
         """Return whether a lease exists and has not been renewed since."""

@@ -258,8 +258,8 @@ class Contents:
         if not self.uncommitted:
             return self.current_range(key, range_end)
         range_end = range_end or key + b"\0"
-        keys = merge(*(each.islice(*self._slice(each, key, range_end)) for each in (self.keys, self.deleted)))
-        return (kv for each in keys if (kv := self.at(each, self.revision)))
+        keys = merge(*(key_set.islice(*self._slice(key_set, key, range_end)) for key_set in (self.keys, self.deleted)))
+        return (kv for candidate in keys if (kv := self.at(candidate, self.revision)))
 
     def max_keys(self, key: bytes, range_end: bytes) -> int:
         """Return an upper bound on the number of keys in a range, at any readable revision; fast."""
@@ -293,7 +293,7 @@ class Contents:
             part = self._next_keys(key, range_end, revision, STEP if wanted is None else wanted - len(kvs))
             if not part:
                 break
-            found = [kv for each in part if (kv := self.at(each, revision))]
+            found = [kv for candidate in part if (kv := self.at(candidate, revision))]
             kvs += found if limit is None else found[: limit - len(kvs)]
             seen += len(found)
             key = part[-1] + b"\0"

@@ -36,8 +36,12 @@ def work_of(contents: Contents, request: api.Operation) -> int:
         return KEYS_PER_OPERATION + (keys if limit is None else min(keys, limit))
     if not isinstance(request, api.Txn):
         return KEYS_PER_OPERATION
-    conditions = sum(KEYS_PER_OPERATION + contents.max_keys(each.key, each.range_end) for each in request.compare)
-    branches = [sum(work_of(contents, each) for each in branch) for branch in (request.success, request.failure)]
+    conditions = sum(
+        KEYS_PER_OPERATION + contents.max_keys(condition.key, condition.range_end) for condition in request.compare
+    )
+    branches = [
+        sum(work_of(contents, operation) for operation in branch) for branch in (request.success, request.failure)
+    ]
     return KEYS_PER_OPERATION + conditions + max(branches)
 
 

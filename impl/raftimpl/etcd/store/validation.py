@@ -99,7 +99,11 @@ def _check_keys_written(operations: Sequence[Operation]) -> tuple[set[bytes], De
     """
     deleted = Deletions()
     deleted.add(
-        [(each.key, each.range_end or each.key + b"\0") for each in operations if isinstance(each, DeleteRange)]
+        [
+            (delete.key, delete.range_end or delete.key + b"\0")
+            for delete in operations
+            if isinstance(delete, DeleteRange)
+        ]
     )
     put: set[bytes] = set()
     for operation in operations:

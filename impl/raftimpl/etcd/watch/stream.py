@@ -33,8 +33,8 @@ RESPONSE_BYTES = 200
 REMOVALS_PER_TURN = 100
 """Watches of a closed stream to remove before others are served."""
 
-RESPONSES_PER_ROUND = 100
-"""Responses of a stream that are sent in one round of the event loop."""
+RESPONSES_PER_ITERATION = 100
+"""Responses of a stream that are sent in one iteration of the event loop."""
 
 NO_WATCH = -1
 """The id in responses that concern no watch, or all watches."""
@@ -190,7 +190,7 @@ class WatchStream:
                 self._hub.when_synced(self._answer_progress)
             if self._queue:
                 number += 1
-                if number % RESPONSES_PER_ROUND == 0:
+                if number % RESPONSES_PER_ITERATION == 0:
                     await asyncio.sleep(0)
                 response = self._queue.popleft()
                 self._queue_bytes -= response.size

@@ -30,7 +30,7 @@ RESERVED_DESCRIPTORS = 150
 """File descriptors reserved for the disk, the other servers and the process itself."""
 
 KEEPALIVE_IDLE_S = 30
-"""Idle time before the kernel sends a TCP keepalive probe. So lost clients are noticed, even if they only watch."""
+"""Idle time before the kernel sends a TCP keepalive packet. So lost clients are noticed, even if they only watch."""
 
 
 class Connections:

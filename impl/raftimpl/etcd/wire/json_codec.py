@@ -137,12 +137,12 @@ def fill(message: Message, value: object, level: int = 0) -> None:
         raise InvalidJsonError(f"invalid JSON for {message.DESCRIPTOR.name}: expected an object")
     by_name = message.DESCRIPTOR.fields_by_name
     by_camel_case = message.DESCRIPTOR.fields_by_camelcase_name
-    for name, each in value.items():
+    for name, content in value.items():
         if not name.isascii():  # no field has such a name, and protobuf raises for a lone surrogate
             continue
         field = by_name.get(name) or by_camel_case.get(name)
-        if field is not None and each is not None:
-            set_field(message, cast("FieldDescriptor", field), each, level)
+        if field is not None and content is not None:
+            set_field(message, cast("FieldDescriptor", field), content, level)
 
 
 def set_field(message: Message, field: FieldDescriptor, value: object, level: int) -> None:
@@ -150,10 +150,10 @@ def set_field(message: Message, field: FieldDescriptor, value: object, level: in
         if not isinstance(value, list):
             raise invalid_field(field, "a list")
         if field.message_type is not None:
-            for each in value:
-                fill(getattr(message, field.name).add(), each, level + 1)
+            for item in value:
+                fill(getattr(message, field.name).add(), item, level + 1)
         else:
-            getattr(message, field.name).extend([scalar(field, each) for each in value])
+            getattr(message, field.name).extend([scalar(field, item) for item in value])
     elif field.message_type is not None:
         getattr(message, field.name).SetInParent()
         fill(getattr(message, field.name), value, level + 1)
@@ -225,7 +225,7 @@ BASE64 = re.compile(r"[A-Za-z0-9+/]*+={0,2}")
 def bytes_from(field: FieldDescriptor, value: object) -> bytes:
     """Return bytes from base64, which may have line breaks, or from a list of numbers, in which null counts as 0."""
     if type(value) is list:
-        return bytes(0 if each is None else integer_within(field, each, BYTE_VALUES) for each in value)
+        return bytes(0 if byte is None else integer_within(field, byte, BYTE_VALUES) for byte in value)
     if type(value) is str:
         text = value.replace("\r", "").replace("\n", "")
         if len(text) % 4 == 0 and BASE64.fullmatch(text):

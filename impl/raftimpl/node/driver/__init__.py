@@ -1,1 +1,11 @@
-"""The driver, which feeds timeouts and client requests to the Raft core and executes the core's outputs."""
+"""The driver, which feeds timeouts and client requests to the Raft core and executes the core's outputs.
+
+Read `driver` first. Its helpers are:
+
+    inputs               inbox, message_checks, timers
+    client requests      pending_requests, pending_changes, batch_timers, throttle
+    the state machine    applier, work_queue, snapshotter
+    corruption checks    replica_comparison, checksum_tally
+    the log in memory    shared_entries
+    the surroundings     interfaces, trace_recorder, shutdown
+"""

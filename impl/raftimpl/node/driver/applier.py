@@ -43,7 +43,7 @@ class Applier:
         queued_reads: The number of ReadIndex answers that wait for the machine.
         queued_restores: The number of snapshots that wait for the machine, or that it is restoring.
         on_configuration: Called with each applied configuration, or with None for the initial configuration.
-        on_progress: Called after each round's outputs are executed, with whether they have changed the replica.
+        on_progress: Called after each iteration's outputs are executed, with whether they have changed the replica.
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class Applier:
     @property
     def is_behind(self) -> bool:
         limits = self._limits
-        return len(self._applying) >= limits.unapplied_rounds or self._queued_bytes >= limits.unapplied_bytes
+        return len(self._applying) >= limits.unapplied_commits or self._queued_bytes >= limits.unapplied_bytes
 
     @property
     def warning(self) -> str:
@@ -102,7 +102,7 @@ class Applier:
         return self._snapshotter.is_log_full(self.replica)
 
     def execute(self, outputs: Iterable[MachineOutput]) -> None:
-        """Queue the outputs of one round. A machine that keeps up has executed them when this returns."""
+        """Queue the outputs of one iteration. A machine that keeps up has executed them when this returns."""
         self._applying.run(self._advance([self._job_for(output) for output in outputs]))
 
     def run_between_entries(self, job: Steps[None]) -> None:

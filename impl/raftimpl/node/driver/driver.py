@@ -1,14 +1,14 @@
 """Run one server of a cluster: pass all events to the core as inputs, and execute the core's outputs.
 
-Everything runs on one event loop. Each round passes all queued inputs to the core, makes all records durable with one
-fsync, and only then sends messages, applies entries and answers clients. So no output is executed before the Persist
-outputs that precede it are durable, and many clients share an fsync (group commit).
+Everything runs on one event loop. Each iteration of the driver passes all queued inputs to the core, makes all records
+durable with one fsync, and only then sends messages, applies entries and answers clients. So no output is executed
+before the Persist outputs that precede it are durable, and many clients share an fsync (group commit).
 
 One exception saves a commit from waiting for two consecutive fsyncs (thesis 10.2.1). If a leader has only appended
-uncommitted entries, it sends them first and then writes them in parallel with its followers. The next round begins
+uncommitted entries, it sends them first and then writes them in parallel with its followers. The next iteration begins
 after that write, so the leader counts only durable entries toward a commit.
 
-A large entry is applied in slices while later rounds run, so the state machine may be behind the core's commit index.
+A large entry is applied in slices while later iterations run, so the state machine may be behind the commit index.
 
 If an invariant is violated, or the disk or the state machine fails, `run` raises and no client is answered.
 """
@@ -28,15 +28,16 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
 from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
+from raftimpl.node.driver.batch_timers import BatchRetry, BatchTimer
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
 from raftimpl.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
-from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.replica_comparison import ReplicaComparison
 from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
+from raftimpl.node.driver.throttle import CatchUpThrottle
 from raftimpl.node.driver.timers import LoopTimers
 from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftimpl.node.driver.work_queue import WorkQueue
@@ -108,14 +109,14 @@ class Driver:
         self.timing = timing
         self.limits = limits
         self.random = random or Random()  # the source of timeouts and ids, so that a simulation can repeat them
-        self.state = state_from_disk(raft, server, disk)  # within a round, it is ahead of the disk
+        self.state = state_from_disk(raft, server, disk)  # within an iteration, it is ahead of the disk
         replica = replica_from_disk(disk, self.state.commit_index, new_machine)  # never ahead of the commit index
         self._recorded_members = tuple(members)  # the replica has only the members that a change has touched
 
-        # A round
+        # An iteration
         self._inbox = Inbox(limits)
-        self._wakeup = asyncio.Event()  # set whenever another round may have work
-        self._outputs: list[core.Output] = []  # of this round; most wait for its fsync
+        self._wakeup = asyncio.Event()  # set whenever another iteration may have work
+        self._outputs: list[core.Output] = []  # of this iteration; most wait for its fsync
         self._timers = LoopTimers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
         self.stopping = asyncio.Event()  # once set, it stays so: a restart makes a new driver
         self.failure: Exception | None = None  # the first one, because later ones may only be its effects
@@ -171,14 +172,14 @@ class Driver:
         self._wakeup.set()
         return self._writes.add(self._commands.encode(command), request_id)
 
-    async def confirm_read(self, is_probe: bool = False) -> None:
+    async def confirm_read(self, is_health_check: bool = False) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
 
         Afterwards, each write that a local client abandoned before the call either has been applied or never will be.
         """
         self.require_serving()
         self._wakeup.set()
-        await self._reads.add(is_probe)
+        await self._reads.add(is_health_check)
 
     def require_own_loop(self) -> None:
         if os.getpid() != self._process:
@@ -355,7 +356,7 @@ class Driver:
         try:
             while not self.is_stopping:
                 await self._wakeup.wait()
-                await asyncio.sleep(0)  # lets other ready tasks add their inputs to this round
+                await asyncio.sleep(0)  # lets other ready tasks add their inputs to this iteration
                 self._wakeup.clear()
                 await self._process_inputs()
             if self.failure is not None:
@@ -374,7 +375,7 @@ class Driver:
             self._snapshotter.stop()
 
     async def _process_inputs(self) -> None:
-        """Process one round of inputs, make the records durable, and execute the other outputs."""
+        """Process one iteration's inputs, make the records durable, and execute the other outputs."""
         before = self.state
         records = self.disk.records
         self._step_inbox()
@@ -382,7 +383,7 @@ class Driver:
         if has_new_leader:
             self._on_new_leader()
         self._propose_client_requests()
-        self.throttle.on_round(self.state.log)
+        self.throttle.on_iteration(self.state.log)
         must_write = self.disk.records != records
         writes_last = must_write and self.raft.may_write_last(core.durable(before), self.state)
         if self._recorder:  # before any output, so that the trace has every step that others can see
@@ -431,7 +432,7 @@ class Driver:
         )
 
     def _step_inbox(self) -> None:
-        for queued, clock in self._inbox.take_round():
+        for queued, clock in self._inbox.take_inputs():
             input = self._updated(queued)
             is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
             if is_write and self._holds_writes:

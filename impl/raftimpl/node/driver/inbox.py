@@ -31,8 +31,8 @@ class Inbox:
         if isinstance(input, core.Receive):
             self._bytes += bytes_in(input.message)
 
-    def take_round(self) -> Iterator[ClockedInput]:
-        """Remove and yield one round's inputs. Rounds are limited in size, because outputs wait for the whole round."""
+    def take_inputs(self) -> Iterator[ClockedInput]:
+        """Remove and yield one iteration's inputs. Their number is limited, because the outputs wait for all."""
         postponed = self._postponed
         self._postponed = []
         yield from postponed  # first, to keep each sender's order
@@ -42,7 +42,7 @@ class Inbox:
             self._bytes = 0
 
     def postpone(self, input: core.Input, clock: int) -> None:
-        """Keep a message for the next round. If too many are kept, drop it: its sender retries."""
+        """Keep a message for the next iteration. If too many are kept, drop it: its sender retries."""
         if len(self._postponed) < self._limits.inputs:
             self._postponed.append((input, clock))
 

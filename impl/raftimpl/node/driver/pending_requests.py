@@ -54,10 +54,10 @@ class PendingWrites:
     so it is applied only once. A batch that a later batch has overtaken is never applied, so its writes move to a new
     batch.
 
-    An abandoned batch is never proposed again, but it may still be in a log or in the network. An empty batch, the
-    *fence*, settles its outcome: once the fence is applied, all earlier batches are either applied or overtaken. Each
-    run of the server begins with a fence to settle the batches of earlier runs. `latest` is the last applied batch from
-    those runs.
+    An abandoned batch is never proposed again, but it may still be in a log or in the network. An empty batch
+    settles its outcome: once the empty batch is applied, all earlier batches are either applied or overtaken. Each
+    run of the server begins with an empty batch to settle the batches of earlier runs. `latest` is the last applied
+    batch from those runs.
     """
 
     def __init__(
@@ -83,7 +83,7 @@ class PendingWrites:
         self._proposed_count = 0  # of writes; other threads read it, and must not iterate over `proposed`
         self._committed_sequence = 0  # of the last batch that is committed, although perhaps not applied yet
         self.on_restored(latest)
-        self._add_batch([])  # the fence for earlier runs
+        self._add_batch([])  # settles the batches of earlier runs
 
     def add(self, command: msgspec.Raw, request_id: str | None = None) -> Future[Any]:
         """Add a write. Raises RequestRefusedError if too many are pending."""
@@ -267,8 +267,8 @@ def first_read_id(server: int, incarnation: int) -> int:
     return ((server % 16) << 59) | (incarnation << 35)
 
 
-READS_PER_ROUND = 50
-"""Reads that continue in one round of the event loop: some milliseconds of work."""
+READS_PER_ITERATION = 50
+"""Reads that continue in one iteration of the event loop: some milliseconds of work."""
 
 
 class PendingReads:
@@ -286,17 +286,17 @@ class PendingReads:
         self._first_id = first_id  # responses to earlier runs may still arrive, and must confirm nothing
         self._next_id = first_id  # a new read gets this id, so no request that was already sent confirms it
         self._waiting: list[ClientRead] = []
-        self._probe: Future[None] | None = None  # the node's own latest read, which must not displace a client's
+        self._health_check: Future[None] | None = None  # the node's own read, which must not displace a client's
         self._requested_at = -math.inf
 
-    def add(self, is_probe: bool = False) -> Future[None]:
+    def add(self, is_health_check: bool = False) -> Future[None]:
         """Add a read; its future is set when the read is confirmed. Raises RequestRefusedError if too many wait."""
-        has_probe = self._probe is not None and not self._probe.done()
-        if not is_probe and len(self._waiting) - has_probe >= self._limits.waiting_requests:
+        has_health_check = self._health_check is not None and not self._health_check.done()
+        if not is_health_check and len(self._waiting) - has_health_check >= self._limits.waiting_requests:
             raise RequestRefusedError(Reason.TOO_MANY_REQUESTS)
         future: Future[None] = self._loop.create_future()
-        if is_probe:
-            self._probe = future
+        if is_health_check:
+            self._health_check = future
         self._waiting.append(ClientRead(future, self._loop.time() + self._timing.request_timeout, self._next_id))
         return future
 
@@ -320,15 +320,15 @@ class PendingReads:
         self._waiting = [read for read in self._waiting if read.request_id > request_id]
 
     def _release(self, futures: Iterator[Future[None]]) -> None:
-        """Let some reads continue in this round of the event loop, and the others in the next ones.
+        """Let some reads continue in this iteration of the event loop, and the others in the next ones.
 
         A client may have thousands of reads waiting; all at once would delay everyone else.
         """
-        released = [*islice(futures, READS_PER_ROUND)]
+        released = [*islice(futures, READS_PER_ITERATION)]
         for future in released:
             if not future.done():
                 future.set_result(None)
-        if len(released) == READS_PER_ROUND:
+        if len(released) == READS_PER_ITERATION:
             self._loop.call_soon(self._release, futures)
 
     def request_again(self) -> None:

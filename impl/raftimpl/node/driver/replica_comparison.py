@@ -5,7 +5,7 @@ different library version, or a flipped bit. To detect this, the leader regularl
 applying that entry, each server sends its peers a checksum of the results since the previous comparison point, and
 optionally a checksum of its state.
 
-One rule decides who is right: only a majority of the voters can, and only if it consists of at least two servers with
+Only a majority of the voters can decide who is right, and only if it consists of at least two servers with
 independent states. A state that came from a peer's snapshot is not independent until a state hash has confirmed it.
 
 - A server that this majority outvotes has *diverged*. It refuses requests and sends no snapshots. Because its log is
@@ -13,7 +13,7 @@ independent states. A state that came from a peer's snapshot is not independent 
 - A mismatch that no such majority decides is a *dispute*. All servers keep serving, but they report the dispute and
   refuse backups. It ends when a majority decides it, when one side is rebuilt and agrees, or when one side is removed.
 
-docs/design/server.md explains the reasons for these rules.
+docs/design/server.md explains the reasons for this design.
 """
 
 import asyncio
@@ -103,7 +103,9 @@ class ReplicaComparison:
         """Continue the disputes with a new replica. Without a state hash, an old checksum may be the only evidence."""
         replica = self._replica
         disputes = self._disk.disputes
-        disputes = tuple(each for each in disputes if each.is_final or each.version == replica.comparison_version)
+        disputes = tuple(
+            dispute for dispute in disputes if dispute.is_final or dispute.version == replica.comparison_version
+        )
         self._disk.record_disputes(disputes)
         for dispute in disputes:
             if dispute.checksum_format != CHECKSUM_FORMAT:
@@ -249,7 +251,8 @@ class ReplicaComparison:
                 )
         for inherited in self._inherited_disputes(view) if self._disk.is_copy else ():
             if not any(
-                (each.opponents, each.is_final) == (inherited.opponents, inherited.is_final) for each in disputes
+                (dispute.opponents, dispute.is_final) == (inherited.opponents, inherited.is_final)
+                for dispute in disputes
             ):
                 disputes.append(inherited)
         return tuple(dispute for dispute in disputes if self._is_open(dispute, self._reconciled_in(dispute)))
@@ -257,7 +260,7 @@ class ReplicaComparison:
     def _inherited_disputes(self, view: MembershipView) -> Iterator[ReplicaDispute]:
         """Yield the disputes of the peers whose state this server's copy may be.
 
-        Reporting them is not enough, because the doubt must outlast that peer's removal and this server's restarts.
+        Reporting them is not enough, because the dispute must outlast that peer's removal and this server's restarts.
         """
         for peer, report in self._reports.items():
             for dispute in report.disputes:

@@ -19,16 +19,16 @@ async def shut_down(
     system: SystemCalls,
     data_dir: Path,
 ) -> None:
-    """Finish the last round, and release the port and the files. The first of the `tasks` runs the driver's rounds."""
-    rounds = tasks[0]
+    """Finish the last iteration, and release the port and the files. The first of the `tasks` runs the driver."""
+    driver_task = tasks[0]
     deadline = asyncio.get_running_loop().time() + driver.timing.request_timeout
     driver.stop()
     try:
-        await asyncio.wait([rounds], timeout=driver.timing.request_timeout)
+        await asyncio.wait([driver_task], timeout=driver.timing.request_timeout)
     finally:
         for task in tasks:
             task.cancel()
-        await asyncio.gather(rounds, close_port(), return_exceptions=True)
+        await asyncio.gather(driver_task, close_port(), return_exceptions=True)
         closed = close_in_thread(files, system)
     await wait_closed(closed, driver, data_dir, deadline)
 

@@ -41,7 +41,7 @@ class StepRecorder:
         self._file = file
         self._names = names
         self._last = clock
-        self._unwritten: list[Line] = []  # written once a round, to save system calls
+        self._unwritten: list[Line] = []  # written once per iteration of the driver, to save system calls
 
     def started(self, state: ServerState, records: int) -> int:
         """Record a start with the recovered log; return the logical clock to continue from."""

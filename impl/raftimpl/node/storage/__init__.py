@@ -1,1 +1,5 @@
-"""The data directory: write-ahead log and snapshots."""
+"""The data directory: write-ahead log and snapshots.
+
+Read `data_dir` first, which combines the `wal`, the `snapshots` and the `commit_file`. `inspection` and `fragments`
+read a damaged directory, and `new_directory` creates a directory from a backup or from salvaged data.
+"""

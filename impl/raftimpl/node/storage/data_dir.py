@@ -89,8 +89,8 @@ class Members(
 ):
     """The members of a cluster when this server's data directory was created, and this server's number.
 
-    The cluster began with servers 0 to `initial_size` - 1. `generation` counts recoveries by `force_new_cluster`. Each
-    recovery removes all other members, even members that the surviving server has never heard of.
+    The cluster began with servers 0 to `initial_size` - 1. `generation` counts the uses of `force_new_cluster`. Each
+    use removes all other members, even members that the surviving server has never heard of.
 
     `cluster_id` is derived from the options, so another cluster may have the same value. `unique_id` is random and is
     stored in the log. It is stored here only on a server that joined, which needs the id before it receives the log.

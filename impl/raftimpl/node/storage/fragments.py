@@ -117,7 +117,9 @@ class Fragments:
     @property
     def snapshots(self) -> list[Snapshot]:
         """The snapshots that the records name, oldest first, after the empty one."""
-        return list(dict.fromkeys([Snapshot(), *(each for fragment in self._fragments for each in fragment.snapshots)]))
+        return list(
+            dict.fromkeys([Snapshot(), *(snapshot for fragment in self._fragments for snapshot in fragment.snapshots)])
+        )
 
     def longest_log(self, intact: Collection[bytes]) -> Log:
         """Return the log that reaches the highest index. `intact` are the names of the usable snapshots."""
@@ -125,7 +127,7 @@ class Fragments:
         logs = [Log(snapshot=snapshot) for snapshot in usable]
         for at, fragment in enumerate(self._fragments):
             for log in filter(None, map(fragment.log_after, usable)):
-                later = [each for each in self._fragments[at + 1 :] if each.current_term >= fragment.current_term]
+                later = [other for other in self._fragments[at + 1 :] if other.current_term >= fragment.current_term]
                 logs.append(without_replaced_entries(log, later))
         return max(logs, key=lambda log: (log.last_index, log.first_index))
 

@@ -144,11 +144,11 @@ class Dialer:
         return number in self._contacts and url in self._contacts[number].peer_urls
 
     def _update_peer(self, number: int, *first_urls: str) -> None:
-        records = [each[number] for each in (self.guests, self._contacts) if number in each]
+        records = [source[number] for source in (self.guests, self._contacts) if number in source]
         if not records:
             self.peers.pop(number, None)
             return
-        member = replace(records[-1], peer_urls=(*first_urls, *(url for each in records for url in each.peer_urls)))
+        member = replace(records[-1], peer_urls=(*first_urls, *(url for record in records for url in record.peer_urls)))
         self.names[number] = name_of(member)
         self.peers[number] = replace(member, peer_urls=valid_urls(member))
 

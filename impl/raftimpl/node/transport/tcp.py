@@ -6,7 +6,8 @@ if there is no connection, or if the receiver is slow to read earlier messages. 
 A connection begins with a handshake, which names the cluster and both servers. With TLS, the certificate must be for
 the named server or its host. With or without TLS, the receiver then asks the named server, at its configured address,
 to confirm the connection, so an attacker who reaches the peer port cannot impersonate a server without controlling its
-address. `raftimpl.node.transport.admission` defines the rules, including an exception for servers without a leader.
+address. `raftimpl.node.transport.admission` defines the conditions, including an exception for servers without a
+leader.
 
 After the handshake, each frame carries one message and the sender's logical clock, in MessagePack. Each snapshot uses a
 separate connection (see `raftimpl.node.transport.snapshot_transfer`), as does each query that is not part of Raft.
@@ -53,7 +54,7 @@ MAX_UNIDENTIFIED = 64
 within a few round trips."""
 
 MIN_CAPACITY_WAIT_S = 0.001
-"""A full inbox usually has room again after one round. With a longer wait, a small inbox would accept messages more
+"""A full inbox usually has room again after one iteration. With a longer wait, a small inbox would accept messages more
 slowly than heartbeats and retries produce them, and the backlog would grow for ever."""
 
 MAX_GUESTS = 16

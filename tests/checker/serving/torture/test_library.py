@@ -10,7 +10,7 @@ from raftproof.serving.torture.checks import FailedCheckError
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.serving.torture.library.faults import back_up, delete
 from raftproof.serving.torture.library.ledger import Observations
-from raftproof.serving.torture.library.repairs import OPERATIONS, RecoveryDrill, take_images
+from raftproof.serving.torture.library.repairs import OPERATIONS, RepairDrill, take_images
 from raftproof.serving.torture.simulated.limits import LIMITS, FileSizes
 from raftproof.serving.torture.simulated.nodes import NodeSetup
 from raftproof.serving.torture.simulated.virtual_time import run
@@ -48,7 +48,7 @@ def failed_checks(scenario: Callable[[LedgerCluster], Awaitable[None]]) -> list[
     async def main() -> list[str]:
         cluster = LedgerCluster("test", 3, NodeSetup(Build(), LIMITS, FileSizes(600), LEDGER_TIMING), is_on_disk=True)
         async with cluster.running():
-            await cluster.require_recovery()
+            await cluster.require_liveness()
             await scenario(cluster)
         return [violation.check for violation in cluster.violations]
 
@@ -75,7 +75,7 @@ def test_a_call_that_never_returns_is_a_violation(monkeypatch: pytest.MonkeyPatc
     async def scenario(cluster: LedgerCluster) -> None:
         monkeypatch.setattr("raftproof.serving.torture.simulated.nodes.PATIENCE_S", 2)
         cluster.spawn(cluster.active[0].call(lambda _: asyncio.Event().wait()))
-        await cluster.require_recovery()
+        await cluster.require_liveness()
 
     assert failed_checks(scenario) == ["calls"]
 
@@ -89,6 +89,6 @@ def test_an_operation_succeeds(name: str) -> None:
         await cluster.require_soon(lambda: images, "test", "no image")
         for host in cluster.active:
             host.kill()
-        assert await RecoveryDrill(cluster, images[-1], images[0]).run(OPERATIONS[name]) == []
+        assert await RepairDrill(cluster, images[-1], images[0]).run(OPERATIONS[name]) == []
 
     assert failed_checks(scenario) == []

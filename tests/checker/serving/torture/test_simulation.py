@@ -90,7 +90,7 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     assert run.counts["majorities left alone"] > 0
     assert run.counts["majorities under lasting faults"] > 0
     assert run.counts["retries with a request id"] > 0
-    assert run.counts["recoveries"] > 0
+    assert run.counts["repairs"] > 0
 
 
 def test_a_run_that_exceeds_its_steps_is_inconclusive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

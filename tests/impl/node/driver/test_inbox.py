@@ -10,4 +10,4 @@ def test_a_postponed_message_precedes_newer_ones_without_displacing_them() -> No
     older, newer = (Receive(1, ForwardedRequest(1, content), False) for content in (b"older", b"newer"))
     inbox.postpone(older, 0)
     inbox.add(newer, 0)
-    assert list(inbox.take_round()) == [(older, 0), (newer, 0)]
+    assert list(inbox.take_inputs()) == [(older, 0), (newer, 0)]

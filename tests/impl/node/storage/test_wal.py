@@ -344,7 +344,7 @@ def test_replay_equals_applying_each_write(random: Random, count: int) -> None:
     assert (hard.snapshot, hard.last_index) == (state.log.snapshot, state.log.last_index)
 
 
-def test_neither_disk_usage_nor_recovery_grows_with_history() -> None:
+def test_neither_disk_usage_nor_replay_grows_with_history() -> None:
     system = empty_log()
     index = 0
     log = opened(system, 2000)

@@ -1,7 +1,7 @@
 """The second part of a simulated run, which tests the library features that the etcd API does not use.
 
-The nodes of a `cluster` replicate a `ledger`, in memory or as a disk machine. Start reading at `rounds.py`: it
-alternates random `faults` with checks that a majority makes progress. Afterwards, `recoveries` runs interrupted
+The nodes of a `cluster` replicate a `ledger`, in memory or as a disk machine. Read `fault_phases` first: it
+alternates random `faults` with checks that a majority makes progress. Afterwards, `repairs` runs interrupted
 administrative operations on copies of the disks, and `damage` checks that damaged copies are recognized. Finally,
 `disputes` damages the state of running nodes, and checks how they compare their replicas.
 """

@@ -70,7 +70,7 @@ class DirectoryDamager:
         return "an older copy of the log"
 
     def _damage_entry(self, directory: Inode) -> str:
-        """Damage a random file or subdirectory. The log is hit most often, because its recovery has the most cases."""
+        """Damage a random file or subdirectory. The log is hit most often, because reading it has the most cases."""
         random = self._random
         place = random.choice(("", "", data_dir.SNAPSHOTS, data_dir.WAL, data_dir.WAL, data_dir.WAL))
         entries = directory.entries.get(place, directory).entries

@@ -85,7 +85,7 @@ class DisputeDrill(LedgerCluster):
 
     async def run(self) -> None:
         async with self.running():
-            await self.require_recovery()
+            await self.require_liveness()
             clients = self.spawn(self.send_requests([self.write], WRITES_PER_S, inf))
             await self._suffer(EVENTS_BEFORE_DAMAGE, self._events)
             background = [clients, self.spawn(self._note_witnesses())]
@@ -100,7 +100,7 @@ class DisputeDrill(LedgerCluster):
             await self._repair()
             for task in background:
                 task.cancel()
-            await self.require_recovery()
+            await self.require_liveness()
 
     @property
     def _serving(self) -> list[NodeHost]:

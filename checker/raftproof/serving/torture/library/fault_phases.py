@@ -1,4 +1,4 @@
-"""A run of library nodes: rounds of random faults, each followed by a check that a majority makes progress.
+"""A run of library nodes: phases of random faults, each followed by a check that a majority makes progress.
 
 A liveness check that first heals everything misses the bugs in which a lasting fault keeps a working majority from
 serving. So, as in the liveness mode of TigerBeetle's simulator, only a random majority is healed.
@@ -13,13 +13,13 @@ from raftimpl.etcd.server.process import Build
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftproof.serving.torture.library.disputes import check_disputes
 from raftproof.serving.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS
-from raftproof.serving.torture.library.repairs import LedgerImage, check_recoveries, take_images
+from raftproof.serving.torture.library.repairs import LedgerImage, check_repairs, take_images
 from raftproof.serving.torture.nemesis import Fault, schedule
 from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits
 from raftproof.serving.torture.simulated.nodes import PATIENCE_S, NodeSetup
 
-ROUNDS = 4
-ROUND_S = 2.0
+PHASES = 4
+PHASE_S = 2.0
 
 REQUESTS_PER_S = 16
 
@@ -37,12 +37,12 @@ DISK_MACHINE_PROBABILITY = 0.7
 
 
 def draw_faults(seed: str, servers: int, count: int) -> tuple[Fault, ...]:
-    """Return the faults of all rounds. Their times do not count the checks between the rounds."""
-    return schedule(f"{seed}/library", servers, ROUNDS * ROUND_S, count, FAULT_KINDS)
+    """Return the faults of all phases. Their times do not count the checks between the phases."""
+    return schedule(f"{seed}/library", servers, PHASES * PHASE_S, count, FAULT_KINDS)
 
 
 async def run_library(seed: str, servers: int, build: Build, faults: Sequence[Fault]) -> LedgerCluster:
-    """Run the rounds, the recoveries and the disputes. Return the first cluster, which has all violations."""
+    """Run the phases, the repairs and the disputes. Return the first cluster, which has all violations."""
     random = Random(f"{seed}/library")
     is_on_disk = random.random() < DISK_MACHINE_PROBABILITY
     setup = NodeSetup(build, draw_limits(random), draw_file_sizes(random), LEDGER_TIMING)
@@ -52,17 +52,17 @@ async def run_library(seed: str, servers: int, build: Build, faults: Sequence[Fa
     async with cluster.running():
         cluster.end_faults()
         imaging = cluster.spawn(take_images(cluster, images))
-        await run_rounds(cluster, faults)
+        await run_phases(cluster, faults)
         imaging.cancel()
-        await cluster.require_recovery()
+        await cluster.require_liveness()
     if images and not cluster.violations:
-        await check_recoveries(cluster, images)
+        await check_repairs(cluster, images)
     if servers > 1 and not cluster.violations:
         await check_disputes(cluster)
     return cluster
 
 
-async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
+async def run_phases(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
     active: list[asyncio.Task[object]] = []
 
     def end_faults() -> None:
@@ -71,11 +71,11 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
             active.pop().cancel()
         cluster.end_faults()
 
-    for number in range(ROUNDS):
-        clients = cluster.spawn(cluster.send_requests(cluster.requests, REQUESTS_PER_S, ROUND_S + MAX_LOADED_CHECK_S))
-        due = [fault._replace(at=fault.at % ROUND_S) for fault in faults if fault.at // ROUND_S == number]
+    for number in range(PHASES):
+        clients = cluster.spawn(cluster.send_requests(cluster.requests, REQUESTS_PER_S, PHASE_S + MAX_LOADED_CHECK_S))
+        due = [fault._replace(at=fault.at % PHASE_S) for fault in faults if fault.at // PHASE_S == number]
         active += [cluster.spawn(cluster.inject(fault, FAULT_KINDS)) for fault in due]
-        await asyncio.sleep(ROUND_S)
+        await asyncio.sleep(PHASE_S)
         end_faults()
 
         repair_irreplaceable_files(cluster)
@@ -88,7 +88,7 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         await cluster.require_service(majority, "progress", f"during {situation}")
         clients.cancel()
         cluster.counts["majorities under lasting faults"] += 1
-        if cluster.random.random() < 0.5:  # otherwise, the minority falls far behind during the next round
+        if cluster.random.random() < 0.5:  # otherwise, the minority falls far behind during the next phase
             end_faults()
     end_faults()
 

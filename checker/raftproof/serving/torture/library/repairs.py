@@ -1,4 +1,4 @@
-"""Test recovery from operator mistakes, damaged files, and administrative operations interrupted at random writes.
+"""Test how operators repair a cluster, despite mistakes, damaged files and interruptions at random writes.
 
 Most of these operations destroy a cluster. So the run takes images of its disks, and each operation starts a new
 cluster from a random image. The clients continue with what they knew when the image was taken.
@@ -26,7 +26,7 @@ from raftproof.serving.torture.simulated.file_system import Inode, MemoryFileSys
 from raftproof.serving.torture.simulated.nodes import NodeHost
 
 IMAGE_INTERVAL_S = 0.25
-RECOVERIES = 3
+REPAIRS = 3
 DAMAGED_COPIES = 4
 MAX_INTERRUPTIONS = 3
 
@@ -65,22 +65,22 @@ async def take_images(cluster: LedgerCluster, images: list[LedgerImage]) -> None
                 images.append(LedgerImage(now, disks, observed, position, applied, uncommitted))
 
 
-async def check_recoveries(original: LedgerCluster, images: Sequence[LedgerImage]) -> None:
+async def check_repairs(original: LedgerCluster, images: Sequence[LedgerImage]) -> None:
     """Run random operations on random images, and report their violations to the original cluster."""
     random = original.random
-    weights = [1 + 3 * min(image.uncommitted, 3) ** 2 for image in images]  # these entries make a recovery hard
-    for image in random.choices(images, weights, k=RECOVERIES):
+    weights = [1 + 3 * min(image.uncommitted, 3) ** 2 for image in images]  # these entries make a repair hard
+    for image in random.choices(images, weights, k=REPAIRS):
         [name] = random.choices(list(OPERATIONS), [operation.weight for operation in OPERATIONS.values()])
         older = random.choice([other for other in images if other.time <= image.time])
-        recovery = RecoveryDrill(original, image, older)
-        title = f"{name} of {recovery.host.name}, with the disks of {image.time:.2f} s"
-        logger.warning(f"recovery: {title}")
-        original.counts["recoveries"] += 1
-        for violation in await recovery.run(OPERATIONS[name]):
+        repair = RepairDrill(original, image, older)
+        title = f"{name} of {repair.host.name}, with the disks of {image.time:.2f} s"
+        logger.warning(f"repair: {title}")
+        original.counts["repairs"] += 1
+        for violation in await repair.run(OPERATIONS[name]):
             original.report(violation.check, f"{title}: {violation.text}")
 
 
-class RecoveryDrill:
+class RepairDrill:
     """A stopped copy of a cluster, and an operator who works on one `host`. The operations raise FailedCheckError.
 
     After each operation, all hosts that are still supervised must serve requests.
@@ -105,7 +105,7 @@ class RecoveryDrill:
         async with self.cluster.running():
             self._check_damaged_copies()
             await operation.perform(self)
-            await self.cluster.require_recovery()
+            await self.cluster.require_liveness()
         return self.cluster.violations
 
     def _damager(self) -> DirectoryDamager:
@@ -148,13 +148,13 @@ class RecoveryDrill:
 
     async def needless_force(self) -> None:
         """Try to force a new cluster while all other nodes run. The old cluster must survive that."""
-        await self.cluster.require_recovery()
+        await self.cluster.require_liveness()
         self.host.kill()
         self.host.forces = True
         error = await self._attempt(self.host)
         self.host.forces = False
         if self._others and not isinstance(error, ConfigurationError):
-            raise FailedCheckError("recoveries", "the force is not refused, although the cluster has a quorum")
+            raise FailedCheckError("repairs", "the force is not refused, although the cluster has a quorum")
 
     async def salvage(self) -> None:
         """Salvage a damaged directory, and force a new cluster with the result."""
@@ -175,7 +175,7 @@ class RecoveryDrill:
         host.disk.root = disk.copy()
         await self._run_tool(host, tool)
         if not isinstance(await self._attempt(host), DiskError):
-            raise FailedCheckError("recoveries", "a salvaged directory starts without force_new_cluster")
+            raise FailedCheckError("repairs", "a salvaged directory starts without force_new_cluster")
         host.forces = True
         await self._interrupt(host, until=lambda: not host.forces)
         self._continue_alone(self._image.applied if is_complete else 0)
@@ -209,13 +209,13 @@ class RecoveryDrill:
 
         cluster.end_faults()
         interrupt_write(cluster, host, among=2 * WRITES_PER_OPERATION)
-        await cluster.require_soon(lambda: has_moved() or not host.process, "recoveries", "the move does not end")
+        await cluster.require_soon(lambda: has_moved() or not host.process, "repairs", "the move does not end")
         cluster.end_faults()
-        await cluster.require_soon(has_moved, "recoveries", "the move does not end")
-        await cluster.require_recovery()
-        for node in filter(None, (each.node for each in cluster.active)):
+        await cluster.require_soon(has_moved, "repairs", "the move does not end")
+        await cluster.require_liveness()
+        for node in filter(None, (peer.node for peer in cluster.active)):
             if all(member.peer_urls != (url,) for member in node.driver.replica.members.values()):
-                raise FailedCheckError("recoveries", f"{node.configuration.me.name} has not learned the new address")
+                raise FailedCheckError("repairs", f"{node.configuration.me.name} has not learned the new address")
 
     async def revert(self) -> None:
         """Start a node with an old copy of its disk, or an empty disk. The others must continue without it."""
@@ -223,22 +223,22 @@ class RecoveryDrill:
         host = self.host
         if not self._has_other_majority:
             return
-        await cluster.require_recovery()
+        await cluster.require_liveness()
         transports = [other.node.driver.transport for other in self._others if other.node]
         await cluster.require_soon(  # only a node that has met the newer disk can recognize the old one
             lambda: all(transport.is_connected(self._image.position) for transport in transports),
             "liveness",
             "the nodes do not connect",
         )
-        for each in cluster.active:
-            each.kill()
+        for peer in cluster.active:
+            peer.kill()
         host.disk.root = self._random.choice((self._older.disks[self._image.position].copy(), Inode(is_directory=True)))
         await self._attempt(host)
         host.is_supervised = False
         await self._serve_without_host()
         # The node stops only if it recognizes those that refuse it: they might belong to another cluster.
         if await cluster.write(host) or await cluster.read(host):
-            raise FailedCheckError("recoveries", "the cluster accepts a node that has lost votes and entries")
+            raise FailedCheckError("repairs", "the cluster accepts a node that has lost votes and entries")
 
     # Their steps
 
@@ -259,7 +259,7 @@ class RecoveryDrill:
             interrupt_write(self.cluster, host, among=WRITES_PER_OPERATION)
             error = await self._attempt(host)
             if error and not self.cluster.is_injected(host, error):
-                raise FailedCheckError("recoveries", f"the operation fails: {error!r}")
+                raise FailedCheckError("repairs", f"the operation fails: {error!r}")
 
     async def _run_tool(self, host: NodeHost, tool: Callable[[ProcessSystem], object]) -> None:
         """Fill a data directory with interruptions. Repeating the tool must complete the directory."""
@@ -272,11 +272,11 @@ class RecoveryDrill:
         await self._interrupt(host, until=is_filled)
         host.tool = None
         if data_dir.UNFINISHED in entries_of(host.disk.root) and not await self._attempt(host):
-            raise FailedCheckError("recoveries", "a node starts with an unfinished directory")
+            raise FailedCheckError("repairs", "a node starts with an unfinished directory")
         if not is_filled():
             host.tool = tool
             if error := await self._attempt(host):
-                raise FailedCheckError("recoveries", f"the operation cannot be repeated: {error!r}")
+                raise FailedCheckError("repairs", f"the operation cannot be repeated: {error!r}")
             host.lose_power()
 
     async def _serve_without_host(self) -> None:
@@ -294,14 +294,14 @@ class DrillKind(NamedTuple):
     """Something that an operator does, with its relative frequency."""
 
     weight: int
-    perform: Callable[[RecoveryDrill], Awaitable[None]]
+    perform: Callable[[RepairDrill], Awaitable[None]]
 
 
 OPERATIONS = {
-    "force": DrillKind(8, RecoveryDrill.force),
-    "needless force": DrillKind(1, RecoveryDrill.needless_force),
-    "salvage": DrillKind(3, RecoveryDrill.salvage),
-    "restore": DrillKind(2, RecoveryDrill.restore),
-    "move": DrillKind(1, RecoveryDrill.move),
-    "reverted disk": DrillKind(1, RecoveryDrill.revert),
+    "force": DrillKind(8, RepairDrill.force),
+    "needless force": DrillKind(1, RepairDrill.needless_force),
+    "salvage": DrillKind(3, RepairDrill.salvage),
+    "restore": DrillKind(2, RepairDrill.restore),
+    "move": DrillKind(1, RepairDrill.move),
+    "reverted disk": DrillKind(1, RepairDrill.revert),
 }

@@ -54,7 +54,7 @@ class RealCluster(GatewayClient):
     election_timeout_s = ELECTION_TIMEOUT_MS / 1000
     max_pause_s = 0.1
     request_timeout_s = 4.0
-    recovery_timeout_s = 60.0
+    liveness_timeout_s = 60.0
     """Long, because the machine may be busy."""
 
     def __init__(self, directory: Path, servers: int, mutant: str | None, kinds: FaultKinds["RealCluster"]) -> None:
@@ -94,7 +94,7 @@ class RealCluster(GatewayClient):
             await proxy.start()
         for server in range(self.servers):
             await self.start(server)
-        if await poll_until_gone(self.lacks_leader, self.recovery_timeout_s):
+        if await poll_until_gone(self.lacks_leader, self.liveness_timeout_s):
             self.report("liveness", "there is no leader after the start of the cluster")
 
     async def end(self) -> list[Replica]:
@@ -140,7 +140,7 @@ class RealCluster(GatewayClient):
         """Return the options of a server. The peers' URLs are those of the proxies."""
         ports = {other: proxy.port for (one, other), proxy in self.proxies.items() if one == server}
         ports[server] = self._peer_ports[server]
-        peer_ports = {self.name_of(each): port for each, port in ports.items()}
+        peer_ports = {self.name_of(peer): port for peer, port in ports.items()}
         options = server_options(self.name_of(server), self.data_of(server), self.ports[server], peer_ports)
         if self._replacements[server]:
             options["initial-cluster-state"] = "existing"
@@ -280,9 +280,9 @@ class RealCluster(GatewayClient):
             leader = await self.leader()
             listed = None if leader is None else await self.ask(leader, "cluster/member/list", 2)
             if leader is not None and listed:
-                if any(each["ID"] == member for each in listed["members"]):
+                if any(record["ID"] == member for record in listed["members"]):
                     await self.ask(leader, "cluster/member/remove", self.request_timeout_s, ID=member)
-                elif not any(url in each["peerURLs"] for each in listed["members"]):
+                elif not any(url in record["peerURLs"] for record in listed["members"]):
                     await self.ask(leader, "cluster/member/add", self.request_timeout_s, peerURLs=[url])
                 else:
                     break

@@ -77,7 +77,7 @@ async def full_disk(cluster: RealCluster, fault: Fault) -> None:
     """Fill the disk of a server, so that it stops; start it again when there is space."""
     disk = cluster.disks[fault.victim]
     if not disk.has_own_file_system:
-        cluster.counts["faults left out: no file system of its own"] += 1
+        cluster.counts["faults skipped: no file system of its own"] += 1
         return
     cluster.may_stop.add(fault.victim)
     await asyncio.to_thread(disk.fill)
@@ -120,7 +120,7 @@ async def expect_refusal(cluster: RealCluster, server: int, damaged: Path, offse
     """Start a server with a damaged file. It must exit, and name the file in its log."""
     process = await cluster.force_start(server)
     with suppress(TimeoutError):
-        await asyncio.wait_for(process.wait(), cluster.recovery_timeout_s)
+        await asyncio.wait_for(process.wait(), cluster.liveness_timeout_s)
     has_exited = process.returncode is not None
     log = tail_of(cluster.log_of(server))
     if not has_exited or damaged.name not in log:
@@ -137,7 +137,7 @@ async def replacement(cluster: RealCluster, fault: Fault) -> None:
     cluster.is_replacing = True
     statuses = await cluster.ask_all("maintenance/status")
     status = statuses[fault.victim]
-    if status and not any(each is None or each.get("isLearner") for each in statuses):
+    if status and not any(answer is None or answer.get("isLearner") for answer in statuses):
         async with cluster.keep_down(fault.victim) as synced:
             if synced:
                 await cluster.replace(fault.victim, status["header"]["member_id"])

@@ -72,8 +72,8 @@ class Proxy:
         except OSError:
             pass  # the target is down: close the connection, as if there were no proxy
         finally:
-            for each in writers:
-                each.close()
+            for open_writer in writers:
+                open_writer.close()
 
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(CHUNK_BYTES):

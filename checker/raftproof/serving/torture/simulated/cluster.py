@@ -68,7 +68,7 @@ class VirtualCluster(SimulatedCluster):
     election_timeout_s = TIMING.election_timeout
     max_pause_s = 0.2
     request_timeout_s = 2.0
-    recovery_timeout_s = 10.0
+    liveness_timeout_s = 10.0
     """Virtual time within which leases of two seconds must expire, also after a change of leader."""
 
     names = NAMES
@@ -171,10 +171,10 @@ class VirtualCluster(SimulatedCluster):
         """Stop all servers, and judge the disasters. Return the replicas of the servers that were up."""
         for server in self._drivers():
             self.violations += await poll_until_gone(
-                partial(self._watches[server].violations, server.name), self.recovery_timeout_s
+                partial(self._watches[server].violations, server.name), self.liveness_timeout_s
             )
         # A new server may have been promoted just now.
-        await poll_until_gone(self.different_indexes, self.recovery_timeout_s)
+        await poll_until_gone(self.different_indexes, self.liveness_timeout_s)
         replicas = [driver.replica for driver in self._drivers().values()]
         if len({b"".join(replica.to_snapshot()) for replica in replicas}) > 1:
             self.report("stores", "the snapshots of the state machines differ at the end")
@@ -239,7 +239,7 @@ class VirtualCluster(SimulatedCluster):
     @property
     def catch_up_timeout_s(self) -> float:
         """Virtual time without faults within which every member must catch up, while clients write."""
-        return self.recovery_timeout_s + MAX_RESTORES * max(server.disk.restore_s for server in self.active)
+        return self.liveness_timeout_s + MAX_RESTORES * max(server.disk.restore_s for server in self.active)
 
     @property
     def retains_log(self) -> bool:
@@ -260,7 +260,9 @@ class VirtualCluster(SimulatedCluster):
     async def _waiting_learners(self) -> list[int]:
         """Return the members that were added as voters, and that the cluster has not promoted yet."""
         members = self._best_informed().driver.membership_view.members.values()
-        return [each.number for each in members if not each.is_learner and each.number in self.committed.learners]
+        return [
+            member.number for member in members if not member.is_learner and member.number in self.committed.learners
+        ]
 
     def traces(self) -> list[bytes]:
         return [server.trace.getvalue() for server in self._all]

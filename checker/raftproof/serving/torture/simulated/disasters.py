@@ -1,4 +1,4 @@
-"""Check recovery from disasters: what if only some servers, or only a backup, were left?
+"""Check that a cluster can be restored after a disaster: what if only some servers, or only a backup, were left?
 
 Such a check destroys a cluster. So the cluster takes images of its disks during the run, and the checks start new
 servers from copies of those afterwards.
@@ -101,8 +101,10 @@ def cluster_image(
     return ClusterImage(
         time=next(iter(by_name.values())).clock.true_loop.time(),
         applied_index=informed.driver.replica.applied_index,
-        voters={each.number: images.get(each.number) for each in members if not each.is_learner},
-        learners={each.number: images[each.number] for each in members if each.is_learner and each.number in images},
+        voters={member.number: images.get(member.number) for member in members if not member.is_learner},
+        learners={
+            member.number: images[member.number] for member in members if member.is_learner and member.number in images
+        },
         leader=leader.name if leader else "",
         joint=configuration if configuration.outgoing else None,
         acknowledged=list(acknowledged),
@@ -126,7 +128,7 @@ class DisasterChecks:
     ) -> list[TortureViolation]:
         """Check the images and the backups of a run.
 
-        The last of the `images` is from after the recovery of the cluster. In the `changes`, only the leader has the
+        The last of the `images` is from after the cluster has recovered. In the `changes`, only the leader has the
         latest membership change.
         """
         problems = {
@@ -176,7 +178,7 @@ class DisasterChecks:
         configurations.
         """
         for image in changes:
-            members = {number: each for number, each in (image.voters | image.learners).items() if each}
+            members = {number: disk for number, disk in (image.voters | image.learners).items() if disk}
             title = f"{image.leader} fails within a membership change at {image.time:.2f} s"
             async with self._running(title, members.values()) as servers:
                 [first] = [server for server in servers if server.name == image.leader] or servers[:1]
@@ -186,7 +188,7 @@ class DisasterChecks:
                     second.lose_power()
                 first.start()
                 await asyncio.sleep(POLL_INTERVAL_S)
-                live = {number: each for number, each in zip(members, servers, strict=True) if each is not second}
+                live = {number: server for number, server in zip(members, servers, strict=True) if server is not second}
                 if not any(live.keys() >= set(quorum) for quorum in smallest_quorums(image)):
                     continue
                 if problem := await self._check_survivors(list(live.values()), image, "survivors of two leaders"):
@@ -203,7 +205,7 @@ class DisasterChecks:
 
     async def _lasting_cuts(self, image: ClusterImage) -> str:
         """Links of a working cluster stay cut, except those within one quorum. Writes must continue."""
-        members = {number: each for number, each in sorted((image.voters | image.learners).items()) if each}
+        members = {number: disk for number, disk in sorted((image.voters | image.learners).items()) if disk}
         numbers = list(members)
         quorums = [list(map(numbers.index, group)) for group in smallest_quorums(image) if set(group) < members.keys()]
         if not quorums:
@@ -286,13 +288,13 @@ async def next_leader(servers: Sequence[VirtualServer], followers: int) -> Virtu
     stored_terms: dict[VirtualServer, int] = {}
 
     def on_synced(server: VirtualServer) -> None:
-        states = {each: each.latest.driver.state for each in servers if each.latest and each.is_serving}
+        states = {peer: peer.latest.driver.state for peer in servers if peer.latest and peer.is_serving}
         if server in states:
             stored_terms[server] = states[server].log.last_term
-        for each, state in states.items():
+        for peer, state in states.items():
             holders = list(stored_terms.values()).count(state.current_term)
             if state.role is Role.LEADER and holders > followers and not found.done():
-                found.set_result(each)
+                found.set_result(peer)
 
     for server in servers:
         server.disk.after_log_sync = partial(on_synced, server)
@@ -317,7 +319,7 @@ def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> 
     """
     nodes = [server.latest.driver for server in servers if server.latest]
     logs = {node.state.id: node.state.log for node in nodes}
-    for number, log in sorted(logs.items(), key=lambda each: (each[1].last_term, each[1].last_index), reverse=True):
+    for number, log in sorted(logs.items(), key=lambda item: (item[1].last_term, item[1].last_index), reverse=True):
         latest = log.configuration_at(log.last_index)
         if latest is None:
             break

@@ -223,7 +223,7 @@ async def interrupted_write(cluster: SimulatedCluster, fault: Fault) -> None:
 
 
 async def interrupted_start(cluster: SimulatedCluster, fault: Fault) -> None:
-    """Crash a server, and interrupt its recovery from that crash."""
+    """Crash a server, and interrupt its restart."""
     host = cluster.active[fault.victim]
     cluster.crash(host, loses_power=fault.amount > POWER_LOSS_ABOVE)
     cluster.start(host)

@@ -31,7 +31,7 @@ async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.crash(server)
     initial_options = initial_member_options(cluster.initial_size)
     name = initial_options.pop(number).name
-    others = [f"{each.name}={each.listen_peer_urls}" for each in initial_options if each.listen_peer_urls != server.url]
+    others = [f"{peer.name}={peer.listen_peer_urls}" for peer in initial_options if peer.listen_peer_urls != server.url]
     options = options_for(name, server.url, others)
     foreign = VirtualServer(options, cluster.build, cluster.network, str(fault))
     foreign.name = f"x{number}"

@@ -226,7 +226,9 @@ class VirtualListener(Listener):
     def close(self) -> None:
         self._is_started = False
         network = self.process.network
-        network.listeners = {address: each for address, each in network.listeners.items() if each is not self}
+        network.listeners = {
+            address: listener for address, listener in network.listeners.items() if listener is not self
+        }
 
     def add(self, socket: VirtualSocket) -> None:
         self._backlog.append(socket)

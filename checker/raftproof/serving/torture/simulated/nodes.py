@@ -230,7 +230,7 @@ class NodeCluster(SimulatedCluster):
                 while not await request(self.random.choice(hosts)):
                     await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def require_recovery(self) -> None:
+    async def require_liveness(self) -> None:
         """End all faults. Every supervised node must then serve requests, and every earlier call must return."""
         self.end_faults()
         for host in self.supervised:

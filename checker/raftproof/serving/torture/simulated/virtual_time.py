@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 MAX_VIRTUAL_S = 100_000
 
-UNWINDING_ROUNDS = 30
+UNWINDING_ITERATIONS = 30
 """The clean-up of a cancelled task may wait again, and a timer may start another process."""
 
 THREAD_START_S = 0.0002
@@ -98,7 +98,7 @@ def run(main: Coroutine[Any, Any, T], max_steps: float = inf) -> T:
 async def unwind_all() -> None:
     """End all processes and tasks. Otherwise the garbage collector would run their clean-up within a later run."""
     loop = cast("VirtualTimeLoop", asyncio.get_running_loop())
-    for _ in range(UNWINDING_ROUNDS):
+    for _ in range(UNWINDING_ITERATIONS):
         for process in loop.processes:
             process.kill()
         for task in asyncio.all_tasks() - {asyncio.current_task()}:

@@ -171,7 +171,7 @@ def torture_machine(
 
 def find_gaps(left_out: Collection[str], other_process: bool) -> Iterator[str]:
     if left_out:
-        yield f"the comparison left out {listed_briefly(sorted(left_out))}"
+        yield f"the comparison ignored {listed_briefly(sorted(left_out))}"
     if not other_process:
         yield "no copy ran in another process"
 

@@ -76,7 +76,7 @@ class MachineCluster(NodeCluster):
         await self.send_requests((*[self.write] * 4, self.read), REQUESTS_PER_S, SECONDS)
         await asyncio.wait(injections)
         self.counts["faults"] += len(faults)
-        await self.require_recovery()
+        await self.require_liveness()
         if len(self._checker.outcomes) - 1 > self.counts["proposed"]:
             raise FailedCheckError("cluster", "more commands were applied than proposed")
 

@@ -1,7 +1,7 @@
 """Test a `DiskMachine` on real files, simulating a crash after each write that the machine makes.
 
 The machine's code is not changed. After each call that it makes, its directory is read: that is what `kill -9` would
-leave at this moment. A new instance is then opened on each such *image*.
+leave at this moment. A new instance is then opened on each such disk image.
 """
 
 import builtins
@@ -160,7 +160,7 @@ class DiskChecker(ReplicaChecker):
         """Return the result of `state`, or else the content of the machine's SQLite databases."""
         if self.state:
             return self.dump(self.state(machine))
-        databases = {name: each for name, each in fields_of(machine).items() if isinstance(each, sqlite3.Connection)}
+        databases = {name: value for name, value in fields_of(machine).items() if isinstance(value, sqlite3.Connection)}
         if not databases:
             raise UsageError(
                 f"cannot read the files of {type(machine).__name__}: expected `state`, a function that returns all that"

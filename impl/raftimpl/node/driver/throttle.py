@@ -1,17 +1,13 @@
-"""Decide when the driver proposes writes: batching, retries, and throttling for a slow learner."""
+"""Slow down the writes of this server's clients, so that a lagging learner can catch up."""
 
 import math
-from asyncio import AbstractEventLoop, TimerHandle
-from collections.abc import Callable
+from asyncio import AbstractEventLoop
 
 from raftimpl.common.logs import logger
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Log, Role, ServerState
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView, lagging_learner_progress
-
-MIN_WAIT_S = 0.0001
-"""A timer without any delay could fire again and again before it is due by the clock."""
 
 WRITE_SHARE = 0.25
 """The part of a lagging learner's throughput that new entries may use, so catching up takes about a third longer."""
@@ -32,54 +28,6 @@ WARNING_INTERVAL_S = 60.0
 
 ENTRY_OVERHEAD_BYTES = 16
 """About the size of an entry's term and framing in a message."""
-
-
-class BatchTimer:
-    """Calls `wake` when the next batch is due. Without it, the batch would wait for another input or the next tick."""
-
-    def __init__(self, loop: AbstractEventLoop, wake: Callable[[], None]) -> None:
-        self._loop = loop
-        self._wake = wake
-        self._handle: TimerHandle | None = None
-
-    def set(self, due: float | None) -> None:
-        """Start the timer, unless it runs already. If it fires too early, the round that follows sets it again."""
-        if due is not None and self._handle is None:
-            self._handle = self._loop.call_later(max(MIN_WAIT_S, due - self._loop.time()), self._fire)
-
-    def _fire(self) -> None:
-        self._handle = None
-        self._wake()
-
-
-class BatchRetry:
-    """Decides when to resend batches that may have been lost. Proposals are not acknowledged, so this is a heuristic.
-
-    A needless retry is safe, because the replica applies each batch once.
-    """
-
-    def __init__(self, loop: AbstractEventLoop, timing: Timing) -> None:
-        self._loop = loop
-        self._timing = timing
-        self._proposed_at = 0.0  # of the latest proposal: once that is applied, the earlier batches are decided too
-        self._is_due = False
-
-    def on_proposed(self) -> None:
-        self._proposed_at = self._loop.time()
-
-    def on_new_leader(self) -> None:
-        self._is_due = True
-
-    def on_tick(self, is_leader: bool) -> None:
-        # A leader has its own batches in its log. Only a follower's message to the leader can be lost.
-        if not is_leader and self._loop.time() - self._proposed_at > self._timing.election_timeout:
-            self._is_due = True
-
-    def take(self) -> bool:
-        """Return whether a retry is due, and clear that flag. The caller must then perform the retry."""
-        is_due = self._is_due
-        self._is_due = False
-        return is_due
 
 
 class CatchUpThrottle:
@@ -110,7 +58,7 @@ class CatchUpThrottle:
         self._index_before_period = 0
         self._used_bytes = 0
         self._counted_index = 0  # the last entry in `_used_bytes`
-        self._admitted_bytes = 0  # of the batch that this round is assembling
+        self._admitted_bytes = 0  # of the batch that this iteration is assembling
         self._proposed_bytes = 0  # of this period's earlier batches, which reach a follower's log only later
         self._proposed_entries = 0
         self._has_local_turn = True  # whether the next local batch may contain a large write
@@ -122,7 +70,7 @@ class CatchUpThrottle:
         self.throttled_s = 0.0
 
     def admit(self, size: int, waited_s: float) -> bool:
-        """Return whether a local write of `size` bytes may join this round's batch. If so, charge it to the budget."""
+        """Return whether a local write of `size` bytes may join the next batch. If so, charge it to the budget."""
         if self.learner_rate is None:
             return True
         is_due = not self._admitted_bytes or waited_s >= OVERDUE_SHARE * self._timing.request_timeout
@@ -140,8 +88,8 @@ class CatchUpThrottle:
             self._held_at = self._loop.time()
         return is_small
 
-    def on_round(self, log: Log) -> None:
-        """Charge the entries that a round has appended to the budget."""
+    def on_iteration(self, log: Log) -> None:
+        """Charge the entries that an iteration has appended to the budget."""
         if self.learner_rate is None:
             return
         self._used_bytes += bytes_of(log, range(self._counted_index + 1, log.last_index + 1))
@@ -186,7 +134,7 @@ class CatchUpThrottle:
             else:
                 self._take_sample(state)
             self._begin_period(state.log)
-        self.on_round(state.log)
+        self.on_iteration(state.log)
 
     def on_leader_report(self, learner_rate: tuple[float, float] | None, log: Log) -> None:
         starts_or_ends = (learner_rate is None) != (self.learner_rate is None)
