@@ -103,7 +103,6 @@ if TYPE_CHECKING:
         eventually_always,
         leads_to,
         no_deadlock,
-        recoverable,
         shared_variables,
         sometimes,
     )
@@ -191,7 +190,6 @@ __all__ = [
     "prove_raft",
     "raft_system",
     "read_zones",
-    "recoverable",
     "replay_lab",
     "replay_schedule",
     "replay_threads",

@@ -14,7 +14,6 @@ from raftproof.model.properties import (
     eventually_always,
     leads_to,
     no_deadlock,
-    recoverable,
     sometimes,
 )
 from raftproof.model.system import (
@@ -55,7 +54,6 @@ __all__ = [
     "eventually_always",
     "leads_to",
     "no_deadlock",
-    "recoverable",
     "shared_variables",
     "sometimes",
 ]

@@ -170,7 +170,7 @@ def shared_variables(
         constraint: A predicate that bounds the model, like TLC's CONSTRAINT: for example, `lambda count: count < 3`.
             When the search reaches a state outside the bound, it checks the invariants there and goes no further. This
             does not count as a deadlock. Liveness is checked only for behaviours that stay within the bound; if none of
-            them is fair, the verdict is "vacuous". You cannot combine a constraint with a `recoverable` property.
+            them is fair, the verdict is "vacuous".
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.

@@ -1,4 +1,4 @@
-"""Properties to check: safety, reachability, recoverability, liveness.
+"""Properties to check: safety, reachability, deadlock and liveness.
 
 A property is a predicate, its *scope* (the arguments that it gets), and its *kind* (where it must be true). No
 predicate sees the network. That lets the engines evaluate it once for all states with the same process states and
@@ -26,7 +26,6 @@ class PropertyKind(enum.Enum):
 
     ALWAYS = "always"
     SOMETIMES = "sometimes"
-    RECOVERABLE = "recoverable"
     NO_DEADLOCK = "no deadlock"
     LIVENESS = "liveness"
 
@@ -117,13 +116,13 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """Which processes must reach the goal of a liveness or recoverability property.
+        """Which processes must reach the goal of a liveness property.
 
         The value is "some process" if it is enough for one process to reach the goal, and "some pair" if it is enough
         for one pair of processes. The value is None for a goal of the whole cluster, for `leads_to`, and for other
         kinds of property.
         """
-        is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
+        is_goal = self.kind is PropertyKind.LIVENESS and self.trigger is None
         return f"some {self.over}" if is_goal and self.over != "cluster" else None
 
     def predicate(self, *arguments: Any) -> bool:
@@ -323,44 +322,10 @@ def sometimes(
 
 
 @checks_arguments
-def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
-    """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
-
-    For example: whatever has happened so far, a client can still get the lock.
-
-    If the network can lose messages, as it does by default, the system must be able to reach the goal even after losing
-    all messages in flight, for example by sending them again.
-
-    Args:
-        name: The name shown in results. It must be unique within a check.
-        goal: A predicate that returns True when the goal is reached.
-        over: How `goal` is called:
-
-            - "process": `goal(state)`. It is enough for one process to reach the goal.
-            - "pair": `goal(a, b)`, with the states of two processes. It is enough for one pair to reach the goal.
-            - "cluster": `goal(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost` is
-              the system's history variable, if it has one (to define one, see `ActionConstraint`).
-        source: Where the property comes from, such as a section of a paper.
-
-    Returns:
-        The property, for `check`.
-
-    Raises:
-        UsageError: The name is empty, or the arguments are incompatible.
-
-    Examples:
-        >>> recoverable("Can Finish", lambda state: state == "done").goal_scope
-        'some process'
-    """
-    return Property(name, PropertyKind.RECOVERABLE, over, goal, source)
-
-
-@checks_arguments
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Return a property that checks for deadlocks: states in which the system is stuck.
 
     The system also counts as stuck if only a duplicate message could unblock it, since duplicates may never arrive.
-    To find states that are stuck because a message was lost, use `recoverable`.
 
     Args:
         name: The name shown in results. It must be unique within a check.

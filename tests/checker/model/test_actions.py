@@ -19,12 +19,12 @@ from raftproof import (
     System,
     UsageError,
     always,
+    always_eventually,
     always_step,
     check,
     describe,
     eventually,
     no_deadlock,
-    recoverable,
     shared_variables,
     sometimes,
     state_graph,
@@ -59,7 +59,7 @@ def test_each_mode_has_the_result_of_the_reference(
         sometimes("Witness", lambda state: state == 2),
         eventually("Goal", lambda state: state == 3),
         no_deadlock(),
-        recoverable("Back", lambda state: state == 0),
+        always_eventually("Back", lambda state: state == 0),
     ]
     properties = [choices[kind] for kind in sorted(kinds)]
     bfs = check(system, properties, mode="bfs" if len(starts) == 1 else "reference", **limits)

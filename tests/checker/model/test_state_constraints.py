@@ -14,7 +14,6 @@ from raftproof import (
     ModelError,
     Step,
     System,
-    UsageError,
     always,
     always_eventually,
     always_step,
@@ -23,7 +22,6 @@ from raftproof import (
     eventually,
     eventually_always,
     no_deadlock,
-    recoverable,
     shared_variables,
     simulate,
     state_graph,
@@ -160,11 +158,6 @@ class TwoSteps:
 def test_an_action_constraint_can_be_added() -> None:
     result = check(replace(counter([0, 1, 2]), constraint=TwoSteps()), ANYTHING)
     assert (result.verdict, result.states, result.cut_off, result.stuck) == ("holds", 8, 1, None)
-
-
-def test_recoverable_is_refused() -> None:
-    with pytest.raises(UsageError, match="cannot check the recoverable property 'Back' under a state constraint"):
-        check(counter(), [recoverable("Back", is_small)])
 
 
 @pytest.mark.parametrize("mode", ["variables", "reference"])

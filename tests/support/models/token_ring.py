@@ -2,7 +2,7 @@
 
 from typing import Any, NamedTuple
 
-from raftproof import Deliver, Network, Property, Send, Step, System, always, recoverable, sometimes
+from raftproof import Deliver, Network, Property, Send, Step, System, always, always_eventually, sometimes
 
 
 class Place(NamedTuple):
@@ -31,7 +31,7 @@ PROPERTIES: tuple[Property, ...] = (
     sometimes("The last one has its turn", lambda states, _: states[-1].holds, over="cluster"),
 )
 
-RECOVERABLE = recoverable("The first one has its turn again", lambda states, _: states[0].holds, over="cluster")
+TOKEN_RETURNS = always_eventually("The first one has its turn again", lambda states, _: states[0].holds, over="cluster")
 
 
 def token_ring(size: int, network: Network, lossy: bool) -> System:

@@ -12,10 +12,8 @@ from raftproof.checking.engine.execution import Execution
 from raftproof.checking.engine.monitor import ARGUMENTS, Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor, describe, location_of
-from raftproof.model import START, Network, Property, PropertyKind
+from raftproof.model import START, Property, PropertyKind
 from raftproof.model.properties import RAISED
-
-NEVER_TRUE = "the goal is false in every reachable state: is it misspelt?"
 
 
 class FirstViolation(NamedTuple):
@@ -90,17 +88,6 @@ def counterexample(
         error=describe(error) if error else None,
         error_location=location_of(error) if error else None,
     )
-
-
-def trapped(found: Counterexample, network: Network, has_goal: bool) -> Counterexample:
-    """Add the explanation that the goal is unreachable from the last state of a counterexample.
-
-    `has_goal` says whether any reachable state satisfies the goal.
-    """
-    if not has_goal:
-        return replace(found, explanation=NEVER_TRUE)
-    loss = "if all messages are lost now, " if network is Network.DUPLICATING else ""
-    return replace(found, explanation=f"{loss}the goal can never be reached again")
 
 
 def explained(

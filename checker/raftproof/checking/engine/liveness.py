@@ -18,7 +18,7 @@ from dataclasses import replace
 from functools import cache, cached_property
 from typing import Generic, NamedTuple
 
-from raftproof.checking.engine.counterexamples import NEVER_TRUE, counterexample
+from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.fairness import Action, FairSearch, Label, Lasso, shortest_path
 from raftproof.checking.engine.monitor import StateEvaluator
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
@@ -32,6 +32,7 @@ from raftproof.model.properties import truth_value
 Edge = tuple[Event, int]
 """An event, and the number of the state after it."""
 
+NEVER_TRUE = "the goal is false in every reachable state: is it misspelt?"
 NEVER_REACHED = "the goal is never reached"
 
 VISITS_PER_BUDGET_CHECK = 1024

@@ -149,9 +149,9 @@ def _subsumption(system: System, properties: Sequence[Property], options: Search
 
 
 def _bfs(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.checking.engine.bfs.recovery import CompleteSearch
+    from raftproof.checking.engine.bfs.search import BfsSearch
 
-    return CompleteSearch(system, properties, options)
+    return BfsSearch(system, properties, options)
 
 
 ENGINES: dict[str, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {

@@ -73,7 +73,6 @@ class Monitor:
         """For each `sometimes` property that was met, by name, the depth of the first state or step that met it."""
         self.vacuous: list[str] = []
         """The names of the liveness properties that the state constraint would make hold for any goal."""
-        self.recoverable = _of_kind(of_states, PropertyKind.RECOVERABLE)
         self._always = _of_kind(of_states, PropertyKind.ALWAYS)
         self._always_step = _of_kind(of_steps, PropertyKind.ALWAYS)
         self._step_predicates = [rule.property.function for rule in self._always_step]

@@ -9,13 +9,13 @@ from itertools import pairwise
 
 from raftproof.checking.engine.audit.determinism import Answers, remembered
 from raftproof.checking.engine.audit.network_growth import GrowthDetector
-from raftproof.checking.engine.counterexamples import counterexample, trapped
+from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.monitor import Monitor, StateEvaluator
+from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor
 from raftproof.common.budget import Budget, Limit, LimitKind
-from raftproof.model import Network, Property, System, Value
+from raftproof.model import Property, System, Value
 from raftproof.model.networks import size
 from raftproof.model.properties import RAISED
 
@@ -47,9 +47,7 @@ class ReferenceSearch:
     def run(self) -> None:
         """Explore until everything is visited, a property is violated, or a limit is reached."""
         self._search()
-        if not self._has_ended():
-            self.visited_all = True
-            self._check_recoverable()
+        self.visited_all = not self._has_ended()
         # As a first attempt, give up instead of reporting the limit: other modes may finish within the same limits.
         if self._max_events and self.limit and self.limit.kind in (LimitKind.STATES, LimitKind.DEPTH):
             self.inconclusive_reason = f"reference mode has reached {self.limit}"
@@ -170,62 +168,6 @@ class ReferenceSearch:
 
     def _has_ended(self) -> bool:
         return any((self.limit, self.counterexample, self.inconclusive_reason))
-
-    def _check_recoverable(self) -> None:
-        """Look for a *trap*: a state from which the goal of a `recoverable` property cannot be reached."""
-        predecessors = self._predecessors() if self.monitor.recoverable else {}
-        for evaluator in self.monitor.recoverable:
-            trap = self._trap(evaluator, predecessors)
-            if trap is not None and not self._has_ended():
-                found = self._path_to(trap, evaluator.property.name)
-                has_goal = any(map(evaluator.is_true_somewhere, self.parents))
-                self.counterexample = trapped(found, self.semantics.system.network, has_goal)
-                return
-
-    def _after_loss(self, state: GlobalState) -> GlobalState:
-        """Return the state from which the goal must be reachable for `state` to count as recoverable.
-
-        This is `state` itself, except on a duplicating network. That network has no loss events, so this method removes
-        all messages at once. Searching from the empty network is enough, because extra messages only add behaviours.
-        """
-        is_set = self.semantics.system.network is Network.DUPLICATING
-        return state._replace(network=frozenset()) if is_set else state
-
-    def _predecessors(self) -> dict[GlobalState, list[GlobalState]]:
-        """Return the predecessors of all states that are reachable from an `_after_loss` state. Stops at a limit."""
-        predecessors: dict[GlobalState, list[GlobalState]] = {self._after_loss(state): [] for state in self.parents}
-        unexplored = list(predecessors)
-        while unexplored and not self._has_ended():
-            state = unexplored.pop()
-            for successor in self._successors(state):
-                after = successor.state
-                if after is None:
-                    continue
-                if after not in predecessors:
-                    predecessors[after] = []
-                    unexplored.append(after)
-                predecessors[after].append(state)
-            if len(unexplored) % STATES_PER_BUDGET_CHECK == 0:
-                self.limit = self.budget.limit_reached(len(self.parents), self.transitions, self.depth, len(unexplored))
-            if self.limits.max_states is not None and len(predecessors) > self.limits.max_states:
-                self.limit = Limit.at(LimitKind.STATES, self.limits.max_states)
-        return predecessors
-
-    def _trap(
-        self, evaluator: StateEvaluator, predecessors: dict[GlobalState, list[GlobalState]]
-    ) -> GlobalState | None:
-        """Return a trap of the lowest depth, or None if there is no trap.
-
-        A state is a trap if the goal is unreachable from `_after_loss(state)`.
-        """
-        can_reach = {state for state in predecessors if evaluator.is_true_somewhere(state)}
-        unexplored = list(can_reach)
-        while unexplored:
-            for before in predecessors[unexplored.pop()]:
-                if before not in can_reach:
-                    can_reach.add(before)
-                    unexplored.append(before)
-        return next((state for state in self.parents if self._after_loss(state) not in can_reach), None)
 
     def _path_to_fullest(self, states: list[GlobalState]) -> list[Event]:
         fullest = max(states, key=lambda state: size(self.semantics.system.network, state.network))

@@ -222,11 +222,7 @@ class Result(BaseResult):
     """Whether the search used symmetry reduction."""
 
     loses_messages: bool
-    """Whether the network may lose messages.
-
-    This affects `recoverable` properties, each of which requires that its goal is always reachable. On a lossy network,
-    the goal must be reachable even if every message in flight is lost.
-    """
+    """Whether the network may lose messages."""
 
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None

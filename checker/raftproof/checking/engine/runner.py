@@ -148,7 +148,6 @@ def run_check(
     if workers is not None and workers < 1:
         raise UsageError(f"workers must be at least 1, not {workers}")
     properties = _with_reachability(properties)
-    _require_decidable(system, properties)
     if mode is not None:
         mode = known_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(**limits), progress, symmetry, workers)
@@ -212,16 +211,6 @@ def _with_reachability(given: Property | Iterable[Property]) -> tuple[Property, 
     brought = [checked.reachability for checked in properties if checked.reachability]
     require_distinct_names([*properties, *brought])
     return (*properties, *brought)
-
-
-def _require_decidable(system: System, properties: Sequence[Property]) -> None:
-    """Raise UsageError for a `recoverable` property under a state constraint."""
-    for checked in properties:
-        if checked.kind is PropertyKind.RECOVERABLE and state_constraint_name(system):
-            raise UsageError(
-                f"cannot check the recoverable property {checked.name!r} under a state constraint, because the path to "
-                "its goal may be cut off: remove the property, or bound the model in its actions instead"
-            )
 
 
 @contextmanager

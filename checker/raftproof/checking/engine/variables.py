@@ -10,16 +10,16 @@ from collections.abc import Collection, Sequence
 from functools import cache
 
 from raftproof.checking.engine.audit.determinism import REMEDY, ActionCalls, Answers
-from raftproof.checking.engine.counterexamples import counterexample, trapped
+from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.fairness import FairSearch, shortest_path
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.liveness import Behaviours
-from raftproof.checking.engine.monitor import Monitor, StateEvaluator
+from raftproof.checking.engine.monitor import Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
 from raftproof.common.errors import ModelError, UsageError
-from raftproof.model import Network, Property, Step, System, Value
+from raftproof.model import Property, Step, System, Value
 from raftproof.model.actions import variables_of
 from raftproof.model.equality import require_identical
 from raftproof.model.process import ActionChoice
@@ -98,12 +98,6 @@ class VariablesSearch(Behaviours[int]):
     def _expanded(self) -> int:
         return len(self._first_edge) - 1
 
-    def run(self) -> None:
-        """Explore every state, and decide the `recoverable` properties. Raises LimitError and ModelError."""
-        self._explore()
-        for evaluator in self.monitor.recoverable:
-            self.counterexample = self.counterexample or self._trap(evaluator)
-
     def fingerprints(self) -> bytes:
         return b""
 
@@ -118,7 +112,8 @@ class VariablesSearch(Behaviours[int]):
 
     # Safety
 
-    def _explore(self) -> None:
+    def run(self) -> None:
+        """Explore every state, or stop at the first violation. Raises LimitError and ModelError."""
         for start in self._process.starts:
             if self.states % STATES_PER_BUDGET_CHECK == 0:
                 self._require_budget()
@@ -234,14 +229,6 @@ class VariablesSearch(Behaviours[int]):
     def _is_stuck(self, start: int) -> bool:
         return not self._edges_from(start)
 
-    def _trap(self, evaluator: StateEvaluator) -> Counterexample | None:
-        """Return a shortest path to a state from which the goal cannot be reached."""
-        goals = [number for number, state in enumerate(self._states) if evaluator.is_true_somewhere(whole(state))]
-        trap = min(set(range(self.states)) - self._ancestors(goals), default=None)
-        if trap is None:
-            return None
-        return trapped(self._path_to(trap, evaluator.property.name), Network.FIFO, bool(goals))
-
     def _fair_search(self, checked: Property) -> FairSearch[int]:
         fair = self._process.fair
 
@@ -256,20 +243,6 @@ class VariablesSearch(Behaviours[int]):
         return FairSearch(
             self.starts, self.edges, lambda _, edge: conditions_of(self._actions[edge]), strong, self._cut_off
         )
-
-    def _ancestors(self, states: list[int]) -> set[int]:
-        """Return all states from which one of `states` is reachable, including `states` themselves."""
-        predecessors: list[list[int]] = [[] for _ in self._states]
-        for source in range(self.states):
-            for _, target in self.edges(source):
-                predecessors[target].append(source)
-        found = set(states)
-        unexplored = list(states)
-        while unexplored:
-            new = set(predecessors[unexplored.pop()]) - found
-            found |= new
-            unexplored += new
-        return found
 
 
 def whole(state: Value) -> GlobalState:

@@ -145,11 +145,9 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
         nothing = "no action changes the state" if result.mode == "variables" else "no process can take a step"
         yield from row("runs end", f"in {counted(result.stuck, 'state')} where {nothing}")
     yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
-    recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     is_listed = verbose or len(result.fairness) <= MAX_FAIRNESS_LENGTH
     fairness = result.fairness if is_listed else "the model's fairness conditions, which --verbose lists"
     titles = {kind: kind.value for kind in PropertyKind} | {
-        PropertyKind.RECOVERABLE: recoverable,
         PropertyKind.LIVENESS: f"eventually, assuming {fairness}",
     }
     undecided = sum(each.verdict == "inconclusive" for each in result.properties)

@@ -21,7 +21,6 @@ from raftproof import (
     eventually,
     leads_to,
     no_deadlock,
-    recoverable,
     sometimes,
 )
 from raftproof.checking.explorer.goals import find
@@ -142,7 +141,6 @@ def test_a_predicate_must_return_a_truth_value(answer: Any, engine: str) -> None
         eventually("p", lambda _: [False]),
         eventually("p", lambda state: state == 1, unfair=lambda _: None),
         leads_to("p", lambda _: None, lambda _: True),
-        recoverable("p", lambda _: [False]),
         no_deadlock("p", unless=lambda _: [False]),
     ],
 )

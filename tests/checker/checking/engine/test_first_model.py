@@ -19,7 +19,7 @@ from raftproof import (
     assert_holds,
     check,
     describe,
-    recoverable,
+    eventually,
     simulate,
 )
 from raftproof.checking.engine import Mode
@@ -85,8 +85,8 @@ def test_an_exception_in_a_step_has_its_file_and_line(mode: Mode) -> None:
 
 @pytest.mark.parametrize("mode", ["bfs", "reference"])
 def test_a_misspelt_goal(mode: Mode) -> None:
-    result = check(alone(Mine()), [recoverable("Done", lambda state: state == "dnoe")], mode=mode)
-    assert describe(result).endswith("At the start: the goal is false in every reachable state: is it misspelt?")
+    result = check(alone(Mine()), [eventually("Done", lambda state: state == "dnoe")], mode=mode)
+    assert "the goal is false in every reachable state: is it misspelt?" in " ".join(describe(result).split())
 
 
 class CountSteps:

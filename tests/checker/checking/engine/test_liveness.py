@@ -22,7 +22,6 @@ from raftproof import (
     eventually,
     leads_to,
     no_deadlock,
-    recoverable,
 )
 from raftproof.checking.engine import liveness
 from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
@@ -164,7 +163,7 @@ def test_small_systems(processes: list[Moves], checked: Any, shown: str, mode: A
 def test_the_report_says_that_one_process_is_enough_for_a_goal() -> None:
     properties = [
         eventually("One", "z".__eq__),
-        recoverable("Can", lambda a, b: a != b, "pair"),
+        eventually("Can", lambda a, b: a != b, "pair"),
         eventually("All", lambda states, _: set(states) == {"z"}, "cluster"),
     ]
     system = System([Moves("az"), Moves()])

@@ -23,8 +23,8 @@ from raftproof import (
     System,
     always,
     check,
+    eventually,
     no_deadlock,
-    recoverable,
     shared_variables,
 )
 from raftproof.checking.engine import Mode, modes
@@ -37,7 +37,6 @@ from tests.support.models import tables
 from tests.support.models.small import PROCESS_MODES, FunctionConstraint, Rules, run
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
-RING = Rules("0", {str(hour): {"tick": Step(str((hour + 1) % 12))} for hour in range(12)})
 TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
 WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 
@@ -50,7 +49,7 @@ WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
         (TWO_CLOCKS, [no_deadlock()], "reference", "bfs"),
         (WITH_KEY, [], "abstraction", "abstraction"),
         (WITH_KEY, [always("Early", lambda hour: hour < 9)], "abstraction", "abstraction"),
-        (WITH_KEY, [recoverable("Noon", lambda hour: hour == 0)], "reference", "bfs"),
+        (WITH_KEY, [eventually("Noon", lambda hour: hour == 0)], "reference", "bfs"),
         (replace(WITH_KEY, network=Network.FIFO), [], "reference", "bfs"),
     ],
 )
@@ -99,13 +98,6 @@ def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: 
     if reference.limit is None:
         with patch.object(modes, "MAX_REFERENCE_EVENTS", events):
             assert check(system, properties).verdict == reference.verdict
-
-
-@pytest.mark.parametrize("events", range(10, 27, 4))
-def test_giving_up_in_the_search_backwards_is_no_verdict(events: int) -> None:
-    with patch.object(modes, "MAX_REFERENCE_EVENTS", events):
-        assert check(System([RING]), [recoverable("Noon", lambda hour: hour == "0")]).verdict == "holds"
-        assert check(CLOCK, [recoverable("Never", lambda hour: hour == 13)]).verdict == "violated"
 
 
 def test_a_limit_of_states_counts_those_of_the_deciding_mode() -> None:

@@ -16,7 +16,7 @@ from raftproof import (
     always_step,
     assert_holds,
     check,
-    recoverable,
+    eventually,
     simulate,
     sometimes,
 )
@@ -181,15 +181,6 @@ def test_ctrl_c_gives_the_partial_statistics(mode: Any) -> None:
     assert result.states > 1
 
 
-def test_recoverable_over_processes() -> None:
-    properties = [recoverable("Someone can reach 3", lambda n: n == 3)]
-    assert check(counters(limit=3), properties, mode="reference").verdict == "holds"
-    result = check(counters(limit=2), properties, mode="reference")
-    assert result.verdict == "violated"
-    assert result.counterexample is not None
-    assert result.counterexample.length == 0  # the initial state itself violates the property
-
-
 class Recorder:
     """A constraint that allows three steps of process 0 and remembers who moved last."""
 
@@ -218,7 +209,7 @@ def test_a_constraint_limits_and_remembers() -> None:
         ({"max_depth": -1}, "max_depth must be at least 0"),
         ({"workers": 0}, "workers must be at least 1"),
         ({"properties": [always("A", bool), always("A", bool)]}, "two properties have the same name"),
-        ({"properties": [recoverable("R", bool)]}, "recoverable.*bfs"),
+        ({"properties": [eventually("R", bool)]}, "liveness.*bfs"),
         ({"system": System([Counter(1)], Network.FIFO)}, "abstraction mode needs.*fifo"),
         ({"system": System([Counter(1)], Network.UNORDERED)}, "abstraction mode needs.*unordered"),
     ],
@@ -236,7 +227,7 @@ def test_a_system_that_makes_no_sense_is_refused() -> None:
     with pytest.raises(UsageError, match="none of process, pair, cluster, step"):
         always("A", bool, over="system")  # type: ignore[arg-type]
     with pytest.raises(UsageError, match="a goal is a set of states"):
-        recoverable("A", bool, over="step")
+        eventually("A", bool, over="step")
 
 
 class Shouter(Counter):

@@ -31,7 +31,7 @@ def test_a_manager_that_is_content_with_a_majority_is_caught(mode: Mode) -> None
 @pytest.mark.parametrize("mode", EVERY_STATE)
 @pytest.mark.parametrize("size", [2, 3, 5])
 def test_a_token_that_cannot_be_lost_goes_round(size: int, mode: Mode) -> None:
-    properties = [*ring.PROPERTIES, ring.RECOVERABLE]
+    properties = [*ring.PROPERTIES, ring.TOKEN_RETURNS]
     for network in (Network.UNORDERED, Network.FIFO):
         result = check(ring.token_ring(size, network, lossy=False), properties, mode=mode)
         assert result.verdict == "holds"
@@ -40,11 +40,11 @@ def test_a_token_that_cannot_be_lost_goes_round(size: int, mode: Mode) -> None:
 
 @pytest.mark.parametrize("mode", EVERY_STATE)
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
-def test_a_token_that_can_be_lost_leaves_a_trap(network: Network, mode: Mode) -> None:
+def test_a_token_that_can_be_lost_may_never_return(network: Network, mode: Mode) -> None:
     system = ring.token_ring(3, network, lossy=True)
     held = check(system, ring.PROPERTIES, mode=mode)
     assert (held.verdict, held.all_states, held.transitions) == ("holds", 7, 9)
-    result = check(system, [*ring.PROPERTIES, ring.RECOVERABLE], mode=mode)
+    result = check(system, [*ring.PROPERTIES, ring.TOKEN_RETURNS], mode=mode)
     assert (result.verdict, result.complete) == ("violated", True)
     assert result.counterexample is not None
     assert [event.lost for event in result.counterexample.events] == [False, True]

@@ -5,7 +5,6 @@
 - `kernels`: the inner loops, which compute successors and store the new ones.
 - `shards`: the set of visited states.
 - `inboxes`, `inbox_kernels`: the messages in flight to a process, and its possible steps.
-- `recovery`: `recoverable` properties, by a search backwards.
 
 `raftproof.checking.engine.tables` defines node, step, vector and cache miss.
 """

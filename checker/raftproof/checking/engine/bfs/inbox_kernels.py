@@ -1,17 +1,17 @@
 """Kernels for inboxes (the messages in flight to a process), and for the deliveries and losses that they enable.
 
-An *inbox* is the list of messages in flight to one process. Each distinct list is stored once, and has a number. The
+An inbox is stored as a list of messages. Each distinct list is stored once, and has a number. The
 order within a list is canonical, so that equal contents give equal lists. After the sends 5, 2, 5 by one sender:
 
     SET       (Network.DUPLICATING)  [2, 5]      in increasing order, without repetitions
     MULTISET  (Network.UNORDERED)    [2, 5, 5]   in increasing order
     QUEUES    (Network.FIFO)         [5, 2, 5]   by sender, then in the order of sending
 
-An *operation* adds a message to an inbox, removes one, or permutes the names of the processes in it. Its result is
-cached in a map. So the search never reads a list: it only looks up the number of the next inbox.
+There are three operations on an inbox: adding a message, removing one, and permuting the names of the processes. Their
+results are cached in a hash map. So the search never reads a list: it only looks up the number of the next inbox.
 
-The *choices* of a process are its inputs, and the delivery or loss of each message that can arrive next. They depend
-only on the process's node and inbox, so they too are computed only once for each such pair.
+For each process, the search can choose an input, or deliver or lose a message that can arrive next. These choices
+depend only on the process's node and inbox, so they too are computed only once for each such pair.
 """
 
 from typing import NamedTuple
@@ -81,7 +81,7 @@ CHOICE_STEP = 0  # a step, or LOST
 CHOICE_INBOX = 1  # the inbox without the consumed message, and before the step sends any
 CHOICE_COLUMNS = 2
 
-# A *span* locates a list of choices in `ChoiceArrays.items`: `(start << LENGTH_BITS) | length`.
+# Each list of choices occupies a span of `ChoiceArrays.items`, which is packed as `(start << LENGTH_BITS) | length`.
 LENGTH_BITS = 20
 LENGTH_MASK = (1 << LENGTH_BITS) - 1
 
@@ -275,7 +275,7 @@ def list_choices(node, inbox, local, inboxes, lossy, choices, misses):
     for position in range(inboxes.lengths[inbox]):
         message = inboxes.items[inboxes.starts[inbox] + position]
         step = local.deliveries[node, local.places[message]]
-        if not is_due(inboxes, inbox, position) or (step == DISABLED and not lossy):
+        if not can_arrive_next(inboxes, inbox, position) or (step == DISABLED and not lossy):
             continue
         if step == UNKNOWN:
             known = record_miss(misses, MISS_DELIVERY, (np.int64(node) << 32) | message)
@@ -303,7 +303,7 @@ def append_choice(choices, end, step, inbox):
 
 
 @inline
-def is_due(inboxes, inbox, position):
+def can_arrive_next(inboxes, inbox, position):
     """Return whether the message at a position can arrive next. Of equal messages, only the first counts."""
     if inboxes.kind == SET or position == 0:
         return True

@@ -1,12 +1,12 @@
 """The inner loops of the BFS: `expand_states` computes successors, `absorb_states` stores the new ones.
 
-A *network* is a row with the inbox of each process (see `inbox_kernels`). A *state* is a vector and a network,
-packed into one int64. Each part is stored once, however many states have it:
+The network is stored as a row with the inbox of each process (see `inbox_kernels`). A state is stored as the numbers of
+its vector and its network, packed into one int64. Each part is stored once, however many states have it:
 
     state (7 << 32) | 2  ->  vector 7: nodes [4, 9, 5], ghost 0     in the tables that all shards share
-                             network 2:     inboxes [0, 3, 0]            in the state's own shard
+                             network 2: inboxes [0, 3, 0]           in the state's own shard
 
-The visited states are divided into *shards*, by the hash of their network. The search alternates between two phases,
+The visited states are divided into shards, by the hash of their network. The search alternates between two phases,
 and neither needs a lock. To expand, each thread reads the tables, and writes to its own buffer of successors. To
 absorb, each thread reads all buffers, and writes to its own shard.
 
@@ -63,7 +63,6 @@ from raftproof.checking.engine.tables.row_kernels import (
     LOW_32,
     compare_rows,
     copy_row,
-    find_row,
     hash_key,
     hash_row,
     home_slot,
@@ -94,11 +93,11 @@ class ShardArrays(NamedTuple):
     states: np.ndarray
     """int64[number] -> state, level by level. The last level is also the queue of the search."""
     state_slots: np.ndarray
-    """int64[]: a hash set of the same states, EMPTY where free. It stores them directly, so a probe is one read."""
+    """int64[]: a hash set of the same states, EMPTY where free. Storing states instead of numbers saves a read."""
     networks: np.ndarray
     """int32[network, pid] -> inbox. The number of a network is valid only in this shard."""
     network_slots: np.ndarray
-    """The hash slots that form a row set together with `networks` (see `tables.row_kernels`)."""
+    """The hash table that finds a row of `networks` (see `tables.row_kernels`)."""
     counts: np.ndarray
     """int64[STATE_COUNT, NETWORK_COUNT or UNREDUCED_COUNT]."""
     block: np.ndarray
@@ -459,7 +458,7 @@ def absorb_states(shard, shard_number, output, done, permutation_count):
         # Store the new states.
         for position in range(start, stop):
             state = shard.block[position - start, BLOCK_STATE]
-            slot = probe_state(shard.state_slots, state, shard.block[position - start, BLOCK_HOME])
+            slot = slot_from_home(shard.state_slots, state, shard.block[position - start, BLOCK_HOME])
             if shard.state_slots[slot] == EMPTY:
                 shard.state_slots[slot] = state
                 shard.states[counts[STATE_COUNT]] = state
@@ -485,7 +484,7 @@ def prefetch_networks(shard, output, start, stop):
 
 
 @inline
-def probe_state(slots, state, home):
+def slot_from_home(slots, state, home):
     """Return the slot of a state, or the free slot where it belongs, given its home slot."""
     slot = home
     while slots[slot] != EMPTY and slots[slot] != state:
@@ -497,7 +496,7 @@ def probe_state(slots, state, home):
 
 @inline
 def slot_of_state(slots, state):
-    return probe_state(slots, state, home_slot(hash_key(state), slots.size))
+    return slot_from_home(slots, state, home_slot(hash_key(state), slots.size))
 
 
 @kernel
@@ -507,50 +506,3 @@ def rehash_states(old_slots, slots):
         state = old_slots[old_slot]
         if state != EMPTY:
             slots[slot_of_state(slots, state)] = state
-
-
-# Searching backwards (see `recovery`)
-
-
-@kernel
-def number_slots(states, count, slots, numbers):
-    """Write the number of the state in each slot to `numbers[slot]`."""
-    for number in range(count):
-        numbers[slot_of_state(slots, states[number])] = number
-
-
-@kernel
-def find_states(shard, numbers, rows, found):
-    """Write the state number of each row of successors to `found`, or UNKNOWN. `numbers` is from `number_slots`."""
-    processes = shard.networks.shape[1]
-    for position in range(rows.shape[0]):
-        row = rows[position]
-        network = find_row(shard.networks, shard.network_slots, row, hash_row(row, processes))
-        found[position] = UNKNOWN
-        if network >= 0:
-            state = (np.int64(row[processes + ROW_VECTOR]) << 32) | network
-            slot = slot_of_state(shard.state_slots, state)
-            if shard.state_slots[slot] != EMPTY:
-                found[position] = numbers[slot]
-
-
-@kernel
-def mark_backwards(starts, sources, marked, stack):
-    """Mark every state from which a marked one is reachable.
-
-    `sources[starts[s] : starts[s + 1]]` are the predecessors of s. `stack` has room for all states.
-    """
-    height = 0
-    for state in range(marked.size):
-        if marked[state]:
-            stack[height] = state
-            height += 1
-    while height > 0:
-        height -= 1
-        state = stack[height]
-        for position in range(starts[state], starts[state + 1]):
-            predecessor = sources[position]
-            if not marked[predecessor]:
-                marked[predecessor] = True
-                stack[height] = predecessor
-                height += 1

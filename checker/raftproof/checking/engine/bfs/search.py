@@ -17,8 +17,6 @@ afterwards, by expanding the earlier levels again.
 import logging
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing
-from copy import copy
-from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
@@ -32,8 +30,6 @@ from raftproof.checking.engine.bfs.inboxes import Choices, Inboxes
 from raftproof.checking.engine.bfs.kernels import (
     BLOCK,
     ROW_EXTRA_COLUMNS,
-    ROW_STABILISER,
-    ROW_VECTOR,
     BfsScratch,
     BfsSuccessors,
     BfsTables,
@@ -74,7 +70,7 @@ class StateId(NamedTuple):
 
 
 class BfsSearch:
-    """The `Engine` of the mode "bfs", without `recoverable` properties; `recovery` adds these."""
+    """The `Engine` of the mode "bfs"."""
 
     def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
         self.semantics = Semantics(system)
@@ -85,6 +81,9 @@ class BfsSearch:
         self.growth = GrowthDetector(self.semantics, options.limits)
         self.tables = Tables(self.semantics, self.symmetry, self.monitor)
         self.vectors = Vectors(self.tables)
+        self.levels = [[0] * SHARDS]
+        self.transitions = 0
+        self.depth = 0
         self.stuck = 0
         self.limit: Limit | None = None
         self.visited_all = False
@@ -98,7 +97,7 @@ class BfsSearch:
             self._inboxes = Inboxes(system.network, self.tables)
             self._choices = Choices(may_lose(system), self.tables, self._inboxes)
             self._outputs = [self._new_output(STATES_PER_CHUNK * 16) for _ in range(CHUNKS)]  # all batches reuse them
-            self._forget_states()
+            self.shards = [Shard(self._processes, self.budget.afford) for _ in range(SHARDS)]
 
     def run(self) -> None:
         """Explore until everything is visited, a property is violated, or a limit is reached.
@@ -109,12 +108,6 @@ class BfsSearch:
             logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
         with closing(self._threads):
             self._search()
-
-    def _forget_states(self) -> None:
-        self.shards = [Shard(self._processes, self.budget.afford) for _ in range(SHARDS)]
-        self.levels = [[0] * SHARDS]
-        self.transitions = 0
-        self.depth = 0
 
     # Results; `Engine` documents them
 
@@ -201,37 +194,6 @@ class BfsSearch:
                 if self.limit is not None or self.counterexample is not None:
                     return
         self.visited_all = True
-
-    def after_loss(self) -> "BfsSearch":
-        """Run and return a second search, which explores what can happen after a visited state loses all its messages.
-
-        The second search starts from every known vector, combined with an empty network. Both searches share their
-        tables.
-        """
-        search = copy(self)
-        search._forget_states()
-        search.visited_all = False
-        search.limits = replace(self.limits, max_depth=None)
-        search._absorb_all_vectors()
-        search._explore_levels()
-        return search
-
-    def _absorb_all_vectors(self) -> None:
-        """Add each vector with an empty network."""
-        output = self._outputs[0]
-        stabiliser_sizes = self.vectors.stabiliser_sizes
-        for first in range(0, len(stabiliser_sizes), len(output.rows)):
-            count = min(len(stabiliser_sizes) - first, len(output.rows))
-            # Write one state, and repeat it. All have the same network, so the same hash and shard.
-            kernels.write_initial(first, self._inboxes.network_with([]), len(self.symmetry.permutations), output)
-            output.rows[:count] = output.rows[0]
-            output.rows[:count, self._processes + ROW_VECTOR] = np.arange(first, first + count)
-            output.rows[:count, self._processes + ROW_STABILISER] = stabiliser_sizes[first : first + count]
-            output.hashes[:count] = output.hashes[0]
-            output.by_shard[:count] = np.arange(count)
-            output.shard_starts[:] *= count  # from 0, ..., 0, 1, ..., 1
-            output.counts[SUCCESSOR_COUNT] = count
-            self._absorb([output])
 
     # One batch
 

@@ -87,18 +87,6 @@ class Shard:
         """Sort the states from `first` on by vector, which changes their numbers."""
         self._states[first : self.states].sort()
 
-    def index(self) -> Array:
-        """Build the map from hash slots to state numbers that `find` needs. To save memory, it is not kept."""
-        numbers = np.zeros(self._state_slots.size, np.int32)
-        kernels.number_slots(self._states, self.states, self._state_slots, numbers)
-        return numbers
-
-    def find(self, rows: Array, index: Array) -> Array:
-        """Return the number of the state in each row of successors. All these states must be in this shard."""
-        found = np.empty(len(rows), np.int64)
-        kernels.find_states(self.arrays(), index, rows, found)
-        return found
-
     def absorb(self, shard_number: int, output: BfsSuccessors, permutation_count: int) -> None:
         """Store the new states among the successors that belong to this shard."""
         total = int(output.shard_starts[shard_number + 1] - output.shard_starts[shard_number])

@@ -2,9 +2,9 @@
 
 The package's docstring defines node, step, ghost, label and vector.
 
-With symmetry, a vector stands for all its permutations, and only the *least* one is stored: the one whose row of
-numbers is lexicographically first. A *move* is the result of a step in a vector: the least permutation of the next
-vector, and the permutation that made it least. The search must apply that permutation to the network too.
+With symmetry, a vector stands for all its permutations, and only the lexicographically least row of numbers is stored.
+A *move* is the result of a step in a vector: the least permutation of the next vector, and the permutation that made it
+least. The search must apply that permutation to the network too.
 
 For example, let nodes 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy". In the
 vector [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
@@ -114,7 +114,7 @@ class VectorArrays(NamedTuple):
     rows: np.ndarray
     """int32[vector] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
     slots: np.ndarray
-    """The hash slots that form a row set together with `rows` (see `row_kernels`)."""
+    """The hash table that finds a row of `rows` (see `row_kernels`)."""
     stabiliser_sizes: np.ndarray
     """int32[vector] -> how many permutations leave it unchanged; at least 1, for the identity."""
     move_keys: np.ndarray

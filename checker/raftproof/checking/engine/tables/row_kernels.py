@@ -1,6 +1,6 @@
 """Two kinds of hash tables on plain arrays, for kernels. Both use linear probing, and never delete.
 
-A *row set* numbers rows of integers in the order of their first occurrence. `rows` has the rows, and `slots` has their
+A hash set of rows numbers its rows in the order of their first occurrence. `rows` has the rows, and `slots` has their
 numbers, at positions that depend on their hashes:
 
     rows   [[4, 7], [5, 7]]
@@ -8,7 +8,7 @@ numbers, at positions that depend on their hashes:
 
 Rows are compared item by item, not only by hash. So two different states never count as one.
 
-A *map* has two arrays of equal length: `values[slot]` belongs to `keys[slot]`. Keys are int64, and not negative.
+A hash map has two arrays of equal length: `values[slot]` belongs to `keys[slot]`. Keys are int64, and not negative.
 
 No function here grows a table. The caller must keep a slot free, or probing never ends.
 """
@@ -80,7 +80,7 @@ def home_slot(hash_value, size):
     return np.int64(((hash_value >> np.uint64(32)) * np.uint64(size)) >> np.uint64(32))
 
 
-# Row sets
+# Hash sets of rows
 
 
 @inline

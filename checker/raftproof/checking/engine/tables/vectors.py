@@ -40,14 +40,9 @@ class Vectors:
         return self._rows[: len(self)]
 
     @property
-    def stabiliser_sizes(self) -> Array:
-        """For each vector, the number of permutations that leave it unchanged."""
-        return self._stabiliser_sizes[: len(self)]
-
-    @property
     def orbit_sizes(self) -> Array:
         """For each vector, the number of its distinct permutations."""
-        return self._permutation_count // self.stabiliser_sizes
+        return self._permutation_count // self._stabiliser_sizes[: len(self)]
 
     def arrays(self) -> VectorArrays:
         """Return the arrays for kernels; valid until the next miss is resolved."""

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from raftproof import Result, check, recoverable
-from raftproof.checking.engine.bfs import recovery
+from raftproof import Result, check
 from raftproof.checking.engine.bfs.search import BfsSearch
 from raftproof.checking.engine.bfs.shards import Shard
 from raftproof.checking.engine.interface import SearchOptions
@@ -112,20 +111,3 @@ def test_ctrl_c_between_batches(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 CUTS = [(KeyboardInterrupt(), "interrupted"), (MemoryError(), "out of memory")]
-
-
-@pytest.mark.parametrize(("error", "limit"), CUTS, ids=["ctrl-c", "memory"])
-def test_cut_short_while_looking_backwards(error: BaseException, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recovery, "has_goal", raising(error))
-    goal = recoverable("Can be a leader", lambda server: server.role == "L")
-    result = check(monoraft(2, 2, 0), [goal], mode="bfs")
-    assert (result.verdict, result.complete, str(result.limit)) == ("inconclusive", False, limit)
-    assert result.properties[0].verdict == "inconclusive"
-
-
-def test_no_memory_to_look_backwards(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recovery, "BYTES_WHILE_SORTED", 2**40)
-    goal = recoverable("Can be a leader", lambda server: server.role == "L")
-    most = peak_memory() + 2**30
-    result = check(monoraft(2, 2, 0), [goal], mode="bfs", max_memory=most)
-    assert (result.verdict, str(result.limit)) == ("inconclusive", f"max_memory={most}")

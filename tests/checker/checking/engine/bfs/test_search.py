@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Network, Property, Result, System, check, recoverable
+from raftproof import Network, Property, Result, System, check
 from raftproof.checking.engine.counterexamples import execute, first_violation
 from raftproof.checking.engine.semantics import Semantics
 from tests.conftest import cases
@@ -18,8 +18,6 @@ LIMIT = cases(3_000, part=6)
 """Some random systems have one state per level and no end, so they always run up to this limit."""
 
 networks = st.sampled_from(Network)
-
-goals = st.sampled_from(tables.STATES).map(lambda at: recoverable("can be there", lambda s: s.at == at))
 
 
 @pytest.mark.parametrize(
@@ -49,15 +47,12 @@ def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
 
 
 @settings(max_examples=cases(400, part=20))
-@given(networks.flatmap(tables.systems), tables.properties(), st.none() | goals, st.booleans())
-def test_exact_agrees_with_reference(
-    system: System, properties: list[Property], goal: Property | None, symmetry: bool
-) -> None:
-    checked = properties + ([goal] if goal else [])
-    reference = check(system, checked, mode="reference", max_states=LIMIT)
+@given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
+def test_exact_agrees_with_reference(system: System, properties: list[Property], symmetry: bool) -> None:
+    reference = check(system, properties, mode="reference", max_states=LIMIT)
     if reference.verdict == "inconclusive":
         return
-    bfs = check(system, checked, mode="bfs", symmetry=symmetry)
+    bfs = check(system, properties, mode="bfs", symmetry=symmetry)
     assert bfs.verdict == reference.verdict
     assert_same_length(bfs, reference)
     if reference.complete:

@@ -23,7 +23,7 @@ from raftproof import (
     always,
     always_step,
     check,
-    recoverable,
+    eventually,
     simulate,
     sometimes,
 )
@@ -42,7 +42,7 @@ from raftproof.common.randomness import Rng, seed_of_walk
 from raftproof.model import Property
 from tests.conftest import cases
 from tests.support.models import tables
-from tests.support.models.token_ring import PROPERTIES, RECOVERABLE, token_ring
+from tests.support.models.token_ring import PROPERTIES, TOKEN_RETURNS, token_ring
 
 NETWORKS = st.sampled_from(list(Network)).flatmap(tables.systems)
 SEEDS = st.integers(0, 2**32)
@@ -433,8 +433,8 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: simulate(chat(2), [], seed=1.5), "invalid seed 1.5"),  # type: ignore[arg-type]
         (lambda: simulate(chat(2), [], seed=1, max_seconds=-1), "max_seconds must be at least 0"),
         (lambda: simulate(chat(2), [PROPERTIES[0], PROPERTIES[0]], seed=1), "the same name"),
-        (lambda: simulate(token_ring(2, Network.FIFO, False), [RECOVERABLE], seed=1), "recoverable.; explore"),
-        (lambda: simulate(chat(2), [recoverable("x", lambda s: True)], seed=1), "cannot decide 'x'"),
+        (lambda: simulate(token_ring(2, Network.FIFO, False), [TOKEN_RETURNS], seed=1), "liveness.; explore"),
+        (lambda: simulate(chat(2), [eventually("x", lambda s: True)], seed=1), "cannot decide 'x'"),
         (lambda: Faults(loss=2), "loss must be a probability from 0 to 1, not 2"),
     ],
 )
