@@ -361,7 +361,7 @@ class Result(BaseResult):
         runs = counted(self.sampled_runs, "sampled run")
         if self.has_tour:
             sampled = f", and in {runs}" if self.sampled_runs else ""
-            return f"all properties are true in every exploration and tour{sampled}"
+            return f"all properties are true in every exploration and scripted run{sampled}"
         if self.sampled_runs:
             return f"no property is violated in the search, which includes {runs}"
         if self.counts:

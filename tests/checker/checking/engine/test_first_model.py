@@ -125,7 +125,7 @@ def test_endless_resends_end_the_search(inputs: list[str], network: Network, mod
     )
     result = check(alone(process, network=network), [], mode=mode)
     assert result.verdict == "inconclusive"
-    assert "2 vectors of local states, but the set of messages keeps growing: bound your resends" in describe(result)
+    assert "2 combinations of process states, but the set of messages keeps growing" in describe(result)
 
 
 @pytest.mark.parametrize("mode", [thorough("bfs"), "reference"])

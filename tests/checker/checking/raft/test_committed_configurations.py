@@ -20,7 +20,7 @@ class AsInEtcd(Raft):
 
 
 def test_an_entry_on_a_majority_of_the_outgoing_voters_is_not_lost() -> None:
-    options = ["--rules", f"{__name__}:AsInEtcd", "--exploration", "tour: joint consensus", "--workers", "1", "-v"]
+    options = ["--rules", f"{__name__}:AsInEtcd", "--exploration", "script: joint consensus", "--workers", "1", "-v"]
     command = [sys.executable, "-m", "raftproof", "check", *options]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert "✓ Acknowledged Writes Are Never Lost" in result.stdout, result.stdout + result.stderr

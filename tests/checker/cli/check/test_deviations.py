@@ -100,7 +100,7 @@ def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, c
         f"check {SMALL}",
         "simulate --servers 2 --seed 1 --steps 60 --walks 1",
         thorough(f"check {SMALL} --terms 2 --writes 1 --cases 2"),
-        thorough("check --exploration 'one server' --exploration 'tour: voter' --exploration 'reads and crashes'"),
+        thorough("check --exploration 'one server' --exploration 'script: voter' --exploration 'reads and crashes'"),
     ],
 )
 def test_a_harmless_deviation_is_no_violation(command: str, capsys: Capture) -> None:

@@ -341,11 +341,11 @@ FOUND_BY_TOUR = {
 @pytest.mark.parametrize(
     ("name", "exploration", "code"),
     [
-        *((name, f"tour: {tour}", 1) for tour, names in FOUND_BY_TOUR.items() for name in names.split()),
+        *((name, f"script: {tour}", 1) for tour, names in FOUND_BY_TOUR.items() for name in names.split()),
         ("HeartbeatsNameReadsById", "a duplicated read", 1),
         ("JointAddsOnlyMembers", "joint consensus", 1),
         ("PreCandidateHidesItsSnapshot", "snapshots + PreVote", 5),
-        ("PreVotesSurviveAsVotes", "tour: learner", 5),
+        ("PreVotesSurviveAsVotes", "script: learner", 5),
     ],
 )
 def test_a_bug_of_a_rare_situation_is_found(name: str, exploration: str, code: int, capsys: Capture) -> None:

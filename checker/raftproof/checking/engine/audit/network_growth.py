@@ -68,8 +68,8 @@ class GrowthDetector:
         self._depth = depth
 
     def _warn(self, vectors: int) -> None:
-        found = counted(vectors, "vector")
-        self.warning = f"{found} of local states, but the set of messages keeps growing: bound your resends"
+        found = counted(vectors, "combination")
+        self.warning = f"{found} of process states, but the set of messages keeps growing: bound your resends"
         if self._limits.max_states is None and self._limits.max_depth is None:
             text = "the number of messages in flight keeps growing; give max_states or max_depth to explore further"
             raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))

@@ -324,7 +324,9 @@ TIMED_TOURS = ("outgoing leader", "leading learner", "competing changes")
 
 
 def for_tour(name: str) -> Exploration:
-    return Exploration(f"tour: {name}", TOURS[name].bounds, also=(RECOVERY,) if name in TIMED_TOURS else (), tour=name)
+    return Exploration(
+        f"script: {name}", TOURS[name].bounds, also=(RECOVERY,) if name in TIMED_TOURS else (), tour=name
+    )
 
 
 QUICK = 10

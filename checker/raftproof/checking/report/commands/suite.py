@@ -50,7 +50,7 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         if restricted:
             sentences.append(f"in {counted(restricted, 'exploration')}, links are cut or only some servers campaign")
     if tours := sum(part.tour is not None for part in explored):
-        sentences.append(f"{counted(tours, 'tour')} (scripted runs, plus all one-step detours)")
+        sentences.append(f"{counted(tours, 'scripted run')}, plus all one-step detours")
     if runs := sum(result.sampled_runs for _, result in finished):
         sentences.append(f"{counted(runs, 'sampled run')} (random runs within random bounds, not exhaustive)")
     if variant:
