@@ -36,7 +36,7 @@ J = TypeVar("J", bound="Judgement")
 GAPS_PROPERTY = "raftproof_gaps"
 
 unreported_gaps: list[str] = []
-"""The first lines of the running test's results that passed with gaps."""
+"""The caveats with which the running test has passed so far, one line each, for pytest's final summary."""
 
 
 class Judge:
@@ -157,7 +157,7 @@ class Judge:
 
 
 def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
-    """Return a judgement, or let the test fail with the report."""
+    """Call a judge and return its judgement. If the verdict is not acceptable, fail the test with the report."""
     __tracebackhide__ = True
     from raftproof.common.errors import RaftproofError
 
@@ -185,7 +185,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item) -> None:
-    """Store gaps as properties of the test, which reach JUnit XML and the main process of pytest-xdist."""
+    """Attach a test's caveats to its report, so that they reach JUnit XML and the main process of pytest-xdist."""
     if testing := sys.modules.get("raftproof.testing.integration"):
         unreported_gaps.extend(testing.GAPS)
         testing.GAPS.clear()
@@ -194,7 +194,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """List the gaps of passed tests, because pytest shows no report for them."""
+    """List the caveats of passed tests, because pytest shows no report for a test that passes."""
     lines = [
         f"{report.nodeid}: {line}"
         for report in terminalreporter.stats.get("passed", ())
@@ -202,7 +202,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
         if name == GAPS_PROPERTY
     ]
     if lines:
-        terminalreporter.section("raftproof: passed with gaps")
+        terminalreporter.section("raftproof: passed with caveats")
         terminalreporter.line("\n".join(lines))
 
 

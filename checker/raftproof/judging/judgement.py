@@ -1,8 +1,11 @@
-"""The answers of `raftproof judge`: accept, deviates, reject or inconclusive, with their reasons and assumptions.
+"""The result of `raftproof judge`: accept, deviates, reject or inconclusive, with its reasons and assumptions.
 
-A judgement keeps two kinds of caveats apart. A *gap* says how little a fully checked input shows, and is only named in
-the first line of the report. An *open condition* says that a part of the input was not checked, or that the acceptance
-rests on a guess about this input, so it makes the verdict inconclusive.
+A judgement can have two kinds of caveats:
+
+- A *gap* means that the whole input was checked, but shows little, for example because no leader was elected. The first
+  line of the report names the gaps, and they do not change the verdict.
+- An *open condition* means that a part of the input was not checked, or that the judge had to guess something about the
+  input. An open condition makes the verdict inconclusive.
 """
 
 import re
@@ -14,7 +17,7 @@ from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, join_lines, requirement_text
 
 UNSAFE_MEANS = (
-    "An unsafe deviation skips a check that the safety proof needs, so a longer run may violate a property. "
+    "An unsafe deviation breaks an assumption of the safety proof, so a longer run may violate a property. "
     "To accept an unsafe deviation, pass its exact name to --allow."
 )
 
@@ -27,7 +30,7 @@ class Violation:
         where: The number of the event, and its line.
         event: A description of the event.
         requirement: The property or the action of the specification that the event violates.
-        reason: The guard that is false.
+        reason: Why the event violates the requirement, such as the guard that is false.
         before: The known state before the event.
         after: The state or result that the event reports.
     """
@@ -41,7 +44,7 @@ class Violation:
 
 
 def unmet_requirement(violation: Violation) -> str | None:
-    """Return what the violated action requires, or None if the reason is not simply a false guard."""
+    """Explain in plain words what a false guard requires. Return None if the violation has another reason."""
     quoted = re.fullmatch(r'the guard "(.*)" is false', violation.reason)
     return requirement_text(violation.requirement, quoted[1]) if quoted else None
 
@@ -66,9 +69,10 @@ def violation_text(violation: Violation) -> str:
 
 @dataclass(frozen=True)
 class Deviation:
-    """Events in which one guard of the specification is false, although no property of Raft is violated.
+    """A *deviation*: a server takes a step that the specification forbids, although no property is violated yet.
 
-    A server that is driven through an adapter can also deviate by neglecting a duty.
+    One record stands for all events in which the same guard of the specification is false. A server that is driven
+    through an adapter can also deviate by neglecting a duty.
 
     Attributes:
         first: The first of these events.
@@ -135,10 +139,10 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
 
 
 class OpenCondition(NamedTuple):
-    """A part of the input that was skipped, or a guess that was made about the input.
+    """A reason for an inconclusive verdict that the user can accept with `--allow`.
 
-    A condition is an open condition, which makes the verdict inconclusive. If the user allows the condition, it is only
-    a gap.
+    Either a part of the input was skipped, or the judge had to guess something about the input. If the user allows the
+    condition, the report still mentions it, but it no longer affects the verdict.
 
     Attributes:
         name: The name that `--allow` takes.
@@ -152,7 +156,7 @@ class OpenCondition(NamedTuple):
 
 
 def describe_unallowed(allowable: Iterable[OpenCondition], allow: Collection[str]) -> tuple[str, ...]:
-    """Return an open condition, with advice, for each condition that the user has not allowed."""
+    """Describe each condition that the user has not allowed, and say how to allow it."""
     return tuple(
         f"{condition.text}; {condition.advice}, add --allow {condition.name}"
         for condition in allowable
@@ -161,7 +165,7 @@ def describe_unallowed(allowable: Iterable[OpenCondition], allow: Collection[str
 
 
 def describe_allowed(allowable: Iterable[OpenCondition], allow: Collection[str]) -> tuple[str, ...]:
-    """Return a gap for each condition that the user has allowed."""
+    """Describe each condition that the user has allowed, so that the report can still mention it."""
     return tuple(condition.text for condition in allowable if condition.name in allow)
 
 
@@ -282,7 +286,7 @@ class Judgement(BaseResult):
         yield from self.body_lines()
 
     def further_condition_lines(self) -> Iterator[str]:
-        """Yield the open conditions that the headline of an inconclusive verdict has no room for."""
+        """Yield a list of the open conditions after the first, because the headline names only the first."""
         if len(self.open_conditions) > 1 and not self.violation:
             yield from titled("Also open", (f"- {condition}" for condition in self.open_conditions[1:]))
 
@@ -337,7 +341,7 @@ class Judgement(BaseResult):
 
 
 class JudgeInterrupt(KeyboardInterrupt):
-    """Ctrl-C during a check. It carries the `judgement` so far, and still stops any caller that does not catch it."""
+    """Raised when the user presses Ctrl-C during a check. `judgement` contains the result so far."""
 
     def __init__(self, judgement: Judgement) -> None:
         super().__init__()

@@ -6,6 +6,9 @@ There are two kinds of test. docs/tutorials/pytest.md leads through both.
 - A cluster: the strategy `schedules` draws a run with faults, and `assert_follows_raft` runs your servers through it.
 
 Both ask the same oracle as `raftproof judge adapter`, and use its random runs and its shrinker.
+
+Read `handlers` first for the test of one handler, or `clusters` for the test of a cluster. Their strategies are in
+`delivery_strategy` and `cluster_schedules`.
 """
 
 from importlib.util import find_spec

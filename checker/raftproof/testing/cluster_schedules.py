@@ -30,13 +30,13 @@ TICKS_CHANCE = 0.15
 """The share of the runs in which a server's own timers run, if the server has a clock. Such runs take much longer."""
 
 SIZES = st.sampled_from((3, 3, 3, 5, 4, 2, 1))
-"""Unlike the judge, a test has only a hundred runs, so no size may be rare. One server often needs its own code."""
+"""The cluster sizes to draw. A test has only a hundred runs, so even unusual sizes, such as 1, must be frequent."""
 
 REQUESTS = tuple(kind for kind in get_args(EventKind) if kind != "deliver")
 MESSAGE_TYPES = tuple(kind.__name__ for kind in get_args(Message))
 
 NEWEST = -1
-"""The source of a delivery that names no event. No message has this source, so a replay takes the newest one."""
+"""The `source` of a delivery without `sent=`. It matches no event, so a replay delivers the newest message."""
 
 FIXED_FIELDS = ("number", "do", "server", "sender", "source", "message_type")
 """The fields of an event that a script does not write as `name=value`."""
@@ -46,7 +46,7 @@ DEFAULT_SEED = ClusterSetup().seed
 
 @dataclass(frozen=True)
 class RandomSchedule:
-    """A seed for the judge's generator of random runs. The run depends on the features that the tested server has."""
+    """A random run, identified by its seed. Its events also depend on the features that the tested server has."""
 
     seed: int
     servers: int = 3
@@ -101,7 +101,7 @@ def require_number(name: str, value: int, lowest: int, highest: int) -> None:
 
 @dataclass(frozen=True)
 class WrittenSchedule:
-    """A fixed schedule, together with the text from which `script` has read it. Its `repr` is that call of `script`."""
+    """A fixed schedule that `script` has parsed from text. Its `repr` is a call of `script` that recreates it."""
 
     text: str
     schedule: Schedule
@@ -221,7 +221,7 @@ def require_servers(names: Sequence[str | None], setup: ClusterSetup) -> None:
 
 
 def as_script(adapter: Adapter, schedule: Schedule) -> WrittenSchedule:
-    """Write a schedule as text. The schedule is replayed, to find the deliveries that must say when they were sent."""
+    """Convert a schedule to a script that users can paste. A replay finds out which deliveries need `sent=`."""
     cluster = AdapterCluster(adapter, schedule.setup, "nothing")
     numbers: dict[int, int] = {}
     lines = []

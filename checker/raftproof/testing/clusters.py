@@ -1,4 +1,4 @@
-"""Test a whole cluster: run one schedule under the oracle, and narrate a failure."""
+"""Test a whole cluster: run one schedule, check every step, and explain a failure step by step."""
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
@@ -41,13 +41,13 @@ RUNS_WITHOUT_TICKS = 50
 """After a failure in a run with ticks, this many runs without ticks look for the same symptom."""
 
 MIN_EQUAL_ENTRIES = 5
-"""Fewer equal entries may be no-ops that a leader has appended before it turned to the writes."""
+"""How many writes must yield the same data before a test fails. A few equal entries may just be no-ops."""
 
 LAST_CLUSTER: list[Cluster] = []
 """The cluster of the last call, if there was one. `lru_cache` would refuse a factory that is not hashable."""
 
 ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
-"""The rows of a finding that count the runs of a whole suite, or name options of the command line."""
+"""The report rows that a pytest failure omits, because they refer to a whole suite or to command-line options."""
 
 
 @checks_arguments
@@ -137,7 +137,10 @@ def symptoms_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Itera
 
 
 def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> None:
-    """Fail if the run has cast doubt on a declared feature, and the feature has no effect even without faults."""
+    """Fail if a feature that the server declares has no effect.
+
+    If the run neglected a duty that belongs to a feature, that feature is tested again in a cluster without faults.
+    """
     __tracebackhide__ = True
     cluster = run.cluster
     features = suspect_features(cluster.can, cluster.duties.counts)
@@ -161,7 +164,7 @@ def require_complete(run: FinishedRun) -> None:
 
 
 def require_distinct_data(run: FinishedRun) -> None:
-    """Fail if the entries do not tell the writes apart, because the oracle could then not see one replace another."""
+    """Fail if all writes yield entries with the same data, because an overwritten entry would then go unnoticed."""
     __tracebackhide__ = True
     steps = [step for executed in run.cluster.executed if executed.event.do == "propose" for step in executed.steps]
     data = [step.log.entries[-1].data for step in steps if step.log and step.log.entries]
@@ -176,7 +179,7 @@ def note_skipped_events(schedule: WrittenSchedule, run: FinishedRun) -> None:
 
 
 def shrink_and_narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
-    """Shrink a failed run, and return its narration with a script that repeats it."""
+    """Shrink a failed run, and return the failure message: the run's steps, and an `@example` that repeats them."""
     error = adapter.error
     found = reproduction_of(plainest_run(adapter, run, symptom, schedule), symptom, REPLAY)
     found = shrunk_reproduction(adapter, found, MAX_SHRINKING_REQUESTS, must_stop=lambda: False)
@@ -207,7 +210,7 @@ def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
 
 
 def narrate(run: FinishedRun, symptom: Symptom) -> str:
-    """Return a failure as `raftproof judge adapter` tells it. pytest itself shows the traceback of an exception."""
+    """Describe a failure as `raftproof judge adapter` does, but without the traceback, which pytest shows itself."""
     found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
     shown = shown_reproduction(found, judgement_of_replay(run, ()))
     shown = replace(shown, rows=[row for row in shown.rows if row.label not in ROWS_OF_A_SUITE], traceback=())

@@ -62,7 +62,7 @@ def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:
     known = get_args(Figure2Message)
     for kind in types:
         if kind not in known:
-            names = listed([each.__name__ for each in known], "or")
+            names = listed([message_type.__name__ for message_type in known], "or")
             raise UsageError(f"invalid message type {kind!r}: expected {names} from raftproof.testing")
 
     def by_situation() -> st.SearchStrategy[Delivery]:
@@ -75,7 +75,10 @@ def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:
 
 @cache
 def reached_deliveries() -> list[list[Delivery]]:
-    """Return the deliveries of each situation. Small ones come first, because Hypothesis shrinks towards the front."""
+    """Return all (state, message) pairs that the reference reaches, grouped by `situation_of`.
+
+    Small pairs come first, because Hypothesis shrinks towards the front of a list.
+    """
     runs = (ReferenceRun(servers, seed) for servers, count in RUNS.items() for seed in range(count))
     reached = [delivery for run in runs for delivery in run.play()]
     groups = defaultdict(list)
@@ -85,7 +88,7 @@ def reached_deliveries() -> list[list[Delivery]]:
 
 
 class ReferenceRun:
-    """Plays one random tape on the reference, and collects the deliveries that were possible at some time."""
+    """Makes one random run of the reference, and collects each state with the messages that could arrive in it."""
 
     def __init__(self, servers: int, seed: int) -> None:
         self._tape, _ = TapeGenerator(FIGURE_2, ClusterSetup(), servers, Rng(seed)).write(None)
@@ -162,7 +165,10 @@ def size_of(delivery: Delivery) -> int:
 
 
 def situation_of(state: State, message: Figure2Message) -> Hashable:
-    """Return the outcomes of the comparisons that a handler may make, so that each combination is equally likely."""
+    """Classify a state and a message by the comparisons that a handler may make, such as whose term is newer.
+
+    The strategy draws each class equally often, so that rare cases are tested as well as common ones.
+    """
     match message:
         case msg.RequestVote():
             details = compare_candidate(state, message)
@@ -182,7 +188,7 @@ def situation_of(state: State, message: Figure2Message) -> Hashable:
 
 
 def order(*numbers: int) -> tuple[int, ...]:
-    """Return how each pair of some numbers compares."""
+    """Compare every pair of `numbers`, and return -1, 0 or 1 for each pair."""
     return tuple((first > second) - (first < second) for first, second in combinations(numbers, 2))
 
 

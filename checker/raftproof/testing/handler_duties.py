@@ -4,7 +4,7 @@ The judge's duties (`raftproof.judging.adapter.duties`) watch a whole run, in wh
 they cannot see nextIndex. These duties need only one step, because a handler returns all the effects of its message. A
 duty that exists in both places has the same name in both.
 
-Each function returns whether a step meets its duty. A step in which the duty is not due meets it.
+Each function returns whether a step meets its duty. It returns True if the duty does not apply to the step.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,7 +24,7 @@ class HandledMessage(NamedTuple):
 
     @property
     def is_current(self) -> bool:
-        """Whether the message is from the term in which the server was."""
+        """Whether the message's term equals the server's term before the step."""
         return self.message.term == self.before.term
 
     @property

@@ -25,7 +25,7 @@ Sendable = msg.MessageBase | Mapping[str, Any]
 
 
 class Objection(NamedTuple):
-    """Why a step is wrong. `name` is what `allow` takes, and is empty for a violated property."""
+    """One reason why a step is wrong. Users can accept it by passing `name` in `allow`, unless `name` is empty."""
 
     title: str
     reason: str
@@ -91,14 +91,14 @@ def checked_step(
     if before.role == "leader" and not set(before.peers) <= before.match.keys() & before.next.keys():
         raise UsageError("invalid state before the step: expected a leader's `match` and `next` for each of its peers")
     messages = [sent] if isinstance(sent, msg.MessageBase | Mapping) else sent or []
-    checked = [checked_message(each, before.name) for each in messages]
-    for receiver in (each.to for each in checked if each.to not in before.servers):
+    checked = [checked_message(outgoing, before.name) for outgoing in messages]
+    for receiver in (outgoing.to for outgoing in checked if outgoing.to not in before.servers):
         raise UsageError(f"invalid receiver {receiver!r}: expected one of {', '.join(before.peers)}")
     return HandledMessage(before, cast(Figure2Message, checked_message(message, message.sender)), after, checked)
 
 
 def checked_message(message: Sendable, sender: str) -> msg.Message:
-    """Return a message whose fields have the types of the trace format, which its constructor does not check."""
+    """Validate the types of a message's fields, which its constructor does not do, and return the message."""
     try:
         checked: msg.Message = msgspec.convert({"from": sender, **msgspec.to_builtins(message)}, msg.Message)
     except (msgspec.ValidationError, TypeError) as error:
@@ -107,7 +107,7 @@ def checked_message(message: Sendable, sender: str) -> msg.Message:
 
 
 def objections_to(step: HandledMessage) -> Iterator[Objection]:
-    """Yield the property that a step violates, its unsafe and its harmless deviations, and its neglected duties."""
+    """Yield everything that is wrong with a step: a violated property, then deviations, then neglected duties."""
     before, message, after, sent = step
     oracle = TraceValidator(msg.TraceHeader(msg.FORMAT, tuple(before.servers)))
     log = None if after.log == before.log else msg.LogChange(0, traced_log(after))
@@ -139,12 +139,12 @@ def traced_state(state: State) -> msg.TraceState:
 
 
 def traced_log(state: State) -> tuple[Entry, ...]:
-    """A trace may omit an entry's data. Here, the oracle must notice if a handler drops the data."""
+    """Convert a log to the trace format. Missing data becomes "", so that the oracle notices dropped data."""
     return tuple(Entry(entry.term, entry.data or "") for entry in state.log)
 
 
 def report_lines(step: HandledMessage, objections: list[Objection]) -> Iterator[str]:
-    """Yield the first objection, which the others often follow from, and then the step."""
+    """Yield the failure message for a step. It names only the first objection, because the others often follow."""
     first = objections[0]
     columns = report_columns()
     yield first.title

@@ -22,7 +22,7 @@ GAPS: dict[str, None] = {}
 """What the present test has skipped although it passes. raftproof's pytest plugin lists and clears these lines."""
 
 IS_WORTH_SHRINKING = WeakKeyDictionary[SearchStrategy[Any], bool]()
-"""The strategies that `raftproof.testing` has made, each with whether Hypothesis can simplify its values."""
+"""Maps each strategy that `raftproof.testing` has made to whether Hypothesis should shrink its values."""
 
 
 def register_strategy(strategy: SearchStrategy[T], *, is_worth_shrinking: bool) -> SearchStrategy[T]:
@@ -61,14 +61,15 @@ def adjust_settings(test: Any) -> None:
 
 
 def is_reported() -> bool:
-    """Return whether a failure of the present call will be printed. Hypothesis repeats the one that it prints."""
+    """Return whether a failure of this call will be shown to the user. Hypothesis shows only its final replay."""
     return not currently_in_test_context() or current_build_context().is_final
 
 
 def example_arguments(source: str, replaced: type) -> str:
-    """Return the arguments of an `@example` for the running test, with `source` in place of its drawn `replaced`.
+    """Return the source code for the arguments of an `@example` that repeats the running test.
 
-    Hypothesis takes a lone positional argument only for the last parameter, and needs a value for every strategy.
+    The argument of type `replaced` is written as `source`, and all others keep their drawn values. Arguments are named
+    unless the test draws only its last parameter, because Hypothesis assigns positional arguments from the right.
     """
     test = getattr(current_build_context(), "wrapped_test", None) if currently_in_test_context() else None
     names = list(strategies_of(test))

@@ -20,7 +20,7 @@ Figure2Message = msg.RequestVote | msg.RequestVoteResponse | msg.AppendEntries |
 
 
 class ReadOnlyIndexes(dict[str, int]):
-    """The `match` or `next` of a state. A change in place would also change the state that a step is compared with."""
+    """An immutable dict for `match` and `next`, so that a handler cannot alter the state from before its step."""
 
     def _refuse(self, *arguments: object, **options: object) -> NoReturn:
         raise TypeError("a State cannot be changed: write state.replace(match=state.match | {server: index})")
@@ -139,7 +139,7 @@ def source_of(value: Any) -> str:
         return f"Entry({value.term!r}, {value.data!r})"
     if isinstance(value, msg.MessageBase):
         fields = msgspec.structs.fields(value)
-        given = [each.name for each in fields if getattr(value, each.name) != each.default]
+        given = [attribute.name for attribute in fields if getattr(value, attribute.name) != attribute.default]
         given.sort(key=lambda name: name not in ("sender", "to", "term"))
         return f"{type(value).__name__}({', '.join(f'{name}={source_of(getattr(value, name))}' for name in given)})"
     if isinstance(value, tuple | list):

@@ -1,4 +1,4 @@
-"""The parts that the failures of a cluster test and of a handler test share."""
+"""Helpers for the failure messages of both cluster tests and handler tests."""
 
 from raftproof.common.report.wrapping import text_columns
 from raftproof.judging.report.content import ReportRow
@@ -16,13 +16,13 @@ def advice_row(name: str, is_unsafe: bool) -> ReportRow:
     """Return what a deviation or a neglected duty means, and how to accept it."""
     option = f'allow=["{name}"]'
     if is_unsafe:
-        danger = "The safety proof relies on this rule, so a longer run may violate a property."
+        danger = "The safety proof excludes such steps, so a longer run may violate a property."
         return ReportRow("unsafe", f"{danger} Pass {option} only if your design is safe for another reason.")
     return ReportRow("accept", f"This is safe, but may prevent progress. If it is your design, pass {option}.")
 
 
 def example_lines(source: str, replaced: type) -> list[str]:
-    """Return the end of a failure. The example stays on one line, so that it can be copied without pytest's margin."""
+    """Return the lines that offer an `@example` to paste. It is not wrapped, so copying it omits pytest's margin."""
     return [
         "",
         "To keep this case, paste this line above your test:",

@@ -1,8 +1,9 @@
-"""Findings: how the adapter judge and the threads judge turn many failed runs into a short list of bugs.
+"""Turn the many failed runs of the adapter judge or the threads judge into a short list of bugs.
 
-- `symptoms`: what went wrong in a run, in a form that can be compared between runs.
-- `causes`: which deviations from the specification can explain which violated property.
-- `merging`: groups reproductions into one finding per cause.
-- `judgement`: the result type that contains the findings.
-- `budget`: the limits and progress reports of a test suite.
+Read `merging` first: it groups the failed runs into one finding per cause.
+
+- `symptoms` describes what went wrong in a run, in a form that can be compared between runs.
+- `proof_layers` says which deviations from the specification can explain which violated property.
+- `suite_judgement` defines the result type that contains the findings.
+- `budget` contains the limits and progress reports of a test suite.
 """

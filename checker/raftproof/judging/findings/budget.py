@@ -10,7 +10,7 @@ OUT_OF_TIME = "the time limit was reached"
 
 
 class SuiteProgress(NamedTuple):
-    """A line about a running suite. `is_news`: it announces a finding, and should not be dropped."""
+    """A progress message of a running suite. If `is_news`, it announces a finding and should always be shown."""
 
     text: str
     is_news: bool = False

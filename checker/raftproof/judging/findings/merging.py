@@ -15,7 +15,10 @@ MAX_VARIANTS = 8
 MAX_READABLE_REQUESTS = 40
 
 REQUESTS_PER_CIRCUMSTANCE = 10
-"""A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""
+"""When reproductions are ranked, each unusual circumstance, such as a restart, costs as much as this many requests.
+
+A reader must consider each circumstance as a possible cause, so a longer but plainer schedule is easier to debug.
+"""
 
 MOST_HARMFUL = [
     properties.STATE_MACHINE_SAFETY.name,
@@ -26,11 +29,11 @@ MOST_HARMFUL = [
     properties.LINEARIZABLE_READS.name,
     properties.LOG_MATCHING.name,
 ]
-"""The safety violations that lose data or mislead clients, in the order of a report. The others may only lead there."""
+"""Reports list these violations first, in this order, because they lose data or mislead clients."""
 
 
 class AnyReproduction(Protocol):
-    """The part of a `Reproduction` that merging needs. The judge of threads has its own kind."""
+    """The interface that merging needs from a reproduction. The adapter judge and the threads judge implement it."""
 
     @property
     def symptom(self) -> Symptom: ...
@@ -57,7 +60,10 @@ R = TypeVar("R", bound=AnyReproduction)
 
 @dataclass(frozen=True)
 class Finding(Generic[R]):
-    """A cause, with its best reproduction. The `variants` show other effects of it, or need other circumstances."""
+    """A *finding* is one bug in a judge's report, with the failed runs that reproduce it.
+
+    `main` is the best reproduction. The `variants` show other effects of the same bug, or other ways to trigger it.
+    """
 
     main: R
     variants: tuple[R, ...] = ()
@@ -72,12 +78,12 @@ class Finding(Generic[R]):
 
     @property
     def is_unsafe(self) -> bool:
-        """For a deviation: whether the proof needs its guard."""
+        """Whether this finding is a deviation from a guard on which the safety proof relies."""
         return any(cause.deviation.is_unsafe for cause in self.main.causes if cause.deviation.guard == self.requirement)
 
     @property
     def is_neglect(self) -> bool:
-        """For a deviation: whether it is a neglected duty."""
+        """Whether this finding is a neglected duty."""
         return any(
             cause.deviation.is_neglect for cause in self.main.causes if cause.deviation.guard == self.requirement
         )
@@ -104,14 +110,14 @@ class Finding(Generic[R]):
 
 
 def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
-    """Return the findings, the most severe first."""
+    """Group the reproductions by their cause, and return one finding per group, the most severe first."""
     ordered = sorted(reproductions, key=severity)
-    violations = [each for each in ordered if each.symptom.kind != "deviation"]
+    violations = [found for found in ordered if found.symptom.kind != "deviation"]
     groups: dict[Hashable, list[R]] = defaultdict(list)
     owners: dict[str, Hashable] = {}  # for each guard, the first group that names it
-    for each in violations:
-        key = cause_key(each, ordered)
-        groups[key].append(each)
+    for found in violations:
+        key = cause_key(found, ordered)
+        groups[key].append(found)
         for guard in key if isinstance(key, frozenset) else ():
             owners.setdefault(guard, key)
     listed = set(owners)
@@ -120,31 +126,33 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
     for key, group in groups.items():
         for guard in group[0].guards if group[0].symptom.kind in ("panic", "stall") else ():
             owners.setdefault(guard, key)
-    for each in ordered[len(violations) :]:
-        guard = each.symptom.requirement
+    for found in ordered[len(violations) :]:
+        guard = found.symptom.requirement
         if guard not in listed:
             listed.add(guard)
             # A deviation that only appears with or after another one is probably its effect.
-            candidates = (owners[other] for other in (guard, *sorted(each.guards)) if other in owners)
-            owners[guard] = next((key for key in candidates if not hides(groups[key][0], each)), guard)
-            groups[owners[guard]].append(each)
-        elif Finding(each).is_neglect:  # under other circumstances, it may be another bug
-            groups[owners[guard]].append(each)
+            candidates = (owners[other] for other in (guard, *sorted(found.guards)) if other in owners)
+            owners[guard] = next((key for key in candidates if not hides(groups[key][0], found)), guard)
+            groups[owners[guard]].append(found)
+        elif Finding(found).is_neglect:  # under other circumstances, it may be another bug
+            groups[owners[guard]].append(found)
     findings = [finding_of(group, key) for key, group in groups.items()]
     return sorted(findings, key=rank)
 
 
 def hides(main: R, deviation: R) -> bool:
-    """Return whether a deviation is unsafe, and would be listed as a variant of one that is not."""
+    """Return whether listing `deviation` as a variant of `main` would hide an unsafe deviation under a harmless one."""
     return main.symptom.kind == "deviation" and Finding(deviation).is_unsafe and not Finding(main).is_unsafe
 
 
 def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:
+    """Return a sort key that puts the most severe findings first."""
     harm = MOST_HARMFUL.index(finding.requirement) if finding.requirement in MOST_HARMFUL else len(MOST_HARMFUL)
     return severity(finding.main)[0], harm, not finding.is_unsafe, not finding.is_neglect
 
 
 def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
+    """Return a sort key that puts the most severe kinds of fault first, and then the simplest reproductions."""
     kind = get_args(FaultClass).index(reproduction.symptom.kind)
     effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
     # A stall has only suspects, so having fewer of them does not make up for a schedule that nobody can read.
@@ -153,15 +161,16 @@ def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
 
 
 def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:
-    """Return the fewest of a reproduction's guards that are known to cause a safety violation; else its symptom.
+    """Return the key by which a reproduction is grouped: reproductions with equal keys form one finding.
 
-    A stall needs no deviation. Nor does a panic, which is taken for the effect of a known cause only if it never
-    occurs without one.
+    A safety violation is grouped by the smallest set of its false guards that is known to cause a safety violation. A
+    panic is grouped in the same way, but only if every run with that panic contains such a set. All other reproductions
+    are grouped by their symptom, and stalls also by what blocks the cluster.
     """
     known = [other for other in others if other.symptom.kind == "safety" and other.guards]
 
-    def causes_in(each: AnyReproduction) -> list[frozenset[str]]:
-        return [cause.guards for cause in known if cause.guards <= each.guards and explains(cause, each, others)]
+    def causes_in(effect: AnyReproduction) -> list[frozenset[str]]:
+        return [cause.guards for cause in known if cause.guards <= effect.guards and explains(cause, effect, others)]
 
     symptom = reproduction.symptom
     alike = [other for other in others if other.symptom == symptom]
@@ -171,10 +180,11 @@ def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) 
 
 
 def explains(cause: AnyReproduction, effect: AnyReproduction, others: Sequence[AnyReproduction]) -> bool:
-    """Return whether the guards of one violation suffice for another, which has them too.
+    """Return whether the bug behind the violation `cause` also accounts for the violation `effect`.
 
-    They do not if it violates another property, and has a further guard that is a bug of its own: one that is also
-    false without them, but has no other violation.
+    The caller has checked that all false guards of `cause` are false in `effect`, too. That is enough, unless merging
+    would hide a second bug. We assume a second bug if `effect` has a different symptom, and has an additional false
+    guard that also occurs independently of `cause`, but that no independent safety violation reports.
     """
     if cause.symptom == effect.symptom:
         return True
@@ -189,16 +199,19 @@ def neglects_in(reproduction: AnyReproduction) -> set[str]:
 
 
 def finding_of(group: Sequence[R], key: Hashable) -> Finding[R]:
-    """Keep a reproduction only if none with the same symptom needs fewer circumstances."""
-    main = next((each for each in group if each.guards == key), group[0])
+    """Build a finding from reproductions with the same cause, and drop those that add nothing for the reader.
+
+    For example, a reproduction is dropped if another one shows the same symptom under simpler circumstances.
+    """
+    main = next((found for found in group if found.guards == key), group[0])
     kept = [main]
-    for each in sorted(group, key=lambda each: (len(each.needs), each.length)):
-        is_caused_alike = each.symptom.kind not in VIOLATIONS or each.guards <= main.guards
-        alike = [other for other in kept if other.symptom.broad == each.symptom.broad]
-        if each.symptom.kind == "stall":  # stalls that neglect different duties are probably different bugs
-            alike = [other for other in alike if neglects_in(other) == neglects_in(each)]
-        if not alike or (is_caused_alike and not any(set(other.needs) <= set(each.needs) for other in alike)):
-            kept.append(each)
-    violations = [each for each in kept[1:] if each.symptom.kind != "deviation"]
-    deviations = [each for each in kept[1:] if each.symptom.kind == "deviation"]
+    for found in sorted(group, key=lambda found: (len(found.needs), found.length)):
+        is_caused_alike = found.symptom.kind not in VIOLATIONS or found.guards <= main.guards
+        alike = [other for other in kept if other.symptom.broad == found.symptom.broad]
+        if found.symptom.kind == "stall":  # stalls that neglect different duties are probably different bugs
+            alike = [other for other in alike if neglects_in(other) == neglects_in(found)]
+        if not alike or (is_caused_alike and not any(set(other.needs) <= set(found.needs) for other in alike)):
+            kept.append(found)
+    violations = [found for found in kept[1:] if found.symptom.kind != "deviation"]
+    deviations = [found for found in kept[1:] if found.symptom.kind == "deviation"]
     return Finding(main, (*violations[:MAX_VARIANTS], *deviations))

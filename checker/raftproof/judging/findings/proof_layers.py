@@ -42,7 +42,7 @@ LAYER_OF_ACTION = {
     ),
     "ConfirmRead": ProofLayer.READS,
 }
-"""Any property may depend on the other actions."""
+"""All other actions are in the lowest layer, so any property may depend on them."""
 
 LAYER_OF_GUARD = {
     **dict.fromkeys(("Restart.log", "longer-log-after-restart", "log-changes-without-entries"), ProofLayer.LOGS),
@@ -61,18 +61,21 @@ LAYER_OF_GUARD = {
         ProofLayer.COMMITS,
     ),
 }
-"""The guards that are in another layer than their action."""
+"""The exceptions to `LAYER_OF_ACTION`: guards that belong to a different layer than their action does."""
 
 
 class DeviatingStep(NamedTuple):
-    """A deviation, and the number of its step in a reproduction, from 1. The start has the number 0."""
+    """A deviation and the step in which it occurs. Steps count from 1, and step 0 is the start of the cluster."""
 
     step: int
     deviation: Deviation
 
 
 def may_affect(deviation: Deviation, requirement: str) -> bool:
-    """Return whether a deviation can matter for a violated property or guard. Answering a read changes no state."""
+    """Return whether a deviation could have contributed to breaking `requirement`, a property or a guard.
+
+    Only a wrongly answered read can be ruled out: it changes no state, so it affects nothing but reads.
+    """
     return layer_of(deviation) is not ProofLayer.READS or requirement in (
         properties.LINEARIZABLE_READS.name,
         deviation.guard,

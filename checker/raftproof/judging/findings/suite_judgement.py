@@ -1,4 +1,4 @@
-"""A judgement with a list of findings, extended by the adapter judge, the threads judge and the course test runner."""
+"""The base class for the results of the adapter judge, the threads judge and the course's tests."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -34,7 +34,9 @@ class SkippedPart(NamedTuple):
 
 @dataclass(frozen=True)
 class SuiteJudgement(Judgement, Generic[R]):
-    """The result of a test suite. `violation` comes from the first finding, and `str()` narrates each.
+    """The result of a test suite, with a list of findings. Print it to see the steps that lead to each finding.
+
+    The inherited field `violation` describes the first finding.
 
     Attributes:
         findings: One finding per root cause, the most severe first.
@@ -86,7 +88,7 @@ class SuiteJudgement(Judgement, Generic[R]):
         return f"{overview}\n\n{narrations}\n\n{printable(self.headline)}" if narrations else overview
 
     def _narrations(self) -> str:
-        """Return the steps that lead to each finding, and the details of an open condition, if the judge has them."""
+        """Return the text that explains each finding step by step. Subclasses that record steps override this."""
         return ""
 
     def _lines(self) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Symptoms describe what went wrong in a run. Two runs that fail in the same way have equal symptoms."""
+"""A *symptom* describes what went wrong in a run. Two runs that fail in the same way have equal symptoms."""
 
 import re
 from typing import Literal, NamedTuple
@@ -7,21 +7,21 @@ from raftproof.common.wording import printable
 from raftproof.oracle.steps import Role
 
 FaultClass = Literal["safety", "panic", "stall", "adapter", "deviation"]
-"""In the order of a report. The first three reject an implementation."""
+"""The kinds of fault, in the order in which reports list them. The first three reject an implementation."""
 
 VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "stall")
 
 REPLAY = "the replay"
-"""The `found_by` of a schedule that the user has given."""
+"""What a report names as the origin (`found_by`) of a schedule that the user has asked to replay."""
 
 VALID_RESPONSES = "Valid Responses"
 TIMELY_RESPONSES = "Timely Responses"
-"""The two rules of the protocol. A violation says nothing about the safety of the implementation."""
+"""The two requirements of the adapter protocol. Breaking one says nothing about the safety of the library."""
 
 MAX_ERROR_CHARACTERS = 2_000
 
 NUMBER = r"(0x|@)[0-9a-f]+|\b[0-9a-f-]*\d[0-9a-f-]*\b|\d+"
-"""Also an address, a hash or a UUID."""
+"""Matches a number, a memory address, a hash or a UUID in an error message."""
 
 OPENING_BRACKETS = ("(", "[", "{")
 CLOSING_BRACKETS = (")", "]", "}")
@@ -30,7 +30,7 @@ MessageTerm = Literal["older", "same", "newer", "none"]
 
 
 class DeviationKind(NamedTuple):
-    """A false guard, and the step in which it is false."""
+    """Classifies a deviation by its false guard and by the kind of step in which it occurs."""
 
     guard: str
     role: Role
@@ -47,7 +47,7 @@ class DeviationKind(NamedTuple):
 
 
 class Symptom(NamedTuple):
-    """The part of a fault that shrinking must keep."""
+    """What went wrong in a run. A shrunk schedule must show the same symptom as the original schedule."""
 
     kind: FaultClass
     requirement: str
@@ -58,7 +58,7 @@ class Symptom(NamedTuple):
 
     @property
     def broad(self) -> "Symptom":
-        """The symptom in any kind of step."""
+        """This symptom without the server's role and input, so that all deviations from one guard compare equal."""
         return self._replace(deviation=None)
 
     def __str__(self) -> str:
@@ -67,7 +67,7 @@ class Symptom(NamedTuple):
 
 
 def without_values(text: str) -> str:
-    """Return the first line of an error without what differs between runs: numbers, lists and records."""
+    """Make error messages comparable between runs: keep the first line, and remove numbers, lists and records."""
     parts = [""]
     depth = 0
     for character in text.partition("\n")[0][:MAX_ERROR_CHARACTERS]:

@@ -10,7 +10,7 @@ from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, counted_states, join_lines, listed
 from raftproof.judging.adapter.model_checking.bounds import in_words
 from raftproof.judging.adapter.model_checking.result import AdapterResult
-from raftproof.judging.adapter.model_checking.search import MAX_HIDDEN_STEPS, ExplorationSummary
+from raftproof.judging.adapter.model_checking.search import MAX_HASH_ONLY_STEPS, ExplorationSummary
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.adapters import shown_reproduction
@@ -61,7 +61,7 @@ def extent_rows(result: AdapterResult, verbose: bool) -> Iterator[str]:
             yield from row("", "in some (*), links are cut or only some servers campaign")
     if any(summary.growing_fields is not None for summary in summaries):
         growing = sorted({name for summary in summaries for name in summary.growing_fields or ()})
-        limit = f"at most {MAX_HIDDEN_STEPS} steps per server that change only hidden state"
+        limit = f"at most {MAX_HASH_ONLY_STEPS} steps per server that change only hidden state"
         yield from row("", f"{limit}, because {listed(growing, 'or') or 'a field'} is unbounded")
     is_abstract = any(summary.abstract for summary in summaries)
     states = counted_states(sum(summary.states for summary in summaries), is_abstract)

@@ -98,7 +98,7 @@ class ExplorerSteps(LibrarySteps):
         step = super().step(node, input)
         if isinstance(step, Step) and not self._is_searching:
             # Hidden steps threaten only a search, which they could make endless. The user may take any number.
-            cast(LibraryNode, step.state).hidden_steps = 0
+            cast(LibraryNode, step.state).hash_only_steps = 0
         return step
 
 

@@ -133,5 +133,5 @@ def test_pytest_lists_the_gaps_of_passed_tests(pytester: pytest.Pytester) -> Non
     pytester.makepyfile("def test_store(judge): judge.history('history.edn')\ndef test_other(): pass")
     result = pytester.runpytest_subprocess()
     result.assert_outcomes(passed=2)
-    result.stdout.fnmatch_lines(["*passed with gaps*", "*::test_store: ACCEPT: *but nothing was written*"])
+    result.stdout.fnmatch_lines(["*passed with caveats*", "*::test_store: ACCEPT: *but nothing was written*"])
     result.stdout.no_fnmatch_line("*::test_other*")

@@ -26,7 +26,7 @@ class CheckedEntry(NamedTuple):
         number: Its position in the baseline, from 1.
         status: "known" if the schedule still shows the finding, and "fixed" if the symptom is gone. An entry is
             "outdated" if its schedule cannot be replayed or fails in another way, and `remark` then says how.
-        pattern: What the entry matches. Only a "known" entry matches anything.
+        pattern: Recognizes the same bug in other runs. It is None unless the status is "known".
         matches: The number of other runs that it has matched.
     """
 
@@ -59,7 +59,7 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
         if fault.pattern.find_match([pattern]) and fault.symptom.kind != "adapter":
             return CheckedEntry(number, entry, "known", pattern)
     if alike:
-        remark = "its schedule fails with another cause, or without an ingredient that the entry needs"
+        remark = "its schedule fails with another cause, or without something that the entry needs"
     elif run.cluster.violation:
         remark = f"its schedule now violates {run.cluster.violation.requirement}"
     else:
@@ -74,10 +74,11 @@ def patterns_of(entries: Iterable[CheckedEntry]) -> list[FaultPattern]:
 def new_faults_in(
     run: FinishedRun, accepted: Sequence[AcceptedDeviation], known: Sequence[FaultPattern]
 ) -> Iterator[ObservedFault]:
-    """Yield the faults of a run that are neither accepted nor known.
+    """Yield the faults of a run that the baseline neither accepts nor lists as known.
 
-    A run may have the ingredients of a known finding by coincidence. If its fault also occurs without one of them, then
-    that plainer run is yielded, as is one with another new violation.
+    A new bug can resemble a known one by coincidence: for example, the known bug needs a restart, and this run happens
+    to contain one. So a matching run is replayed without each thing that the known bug needs. If the fault persists, or
+    another new violation appears, the fault of that replay is yielded.
     """
     waiting = list(faults_in(run))
     tried: set[Schedule] = set()
@@ -108,7 +109,10 @@ def ends_in_known_violation(adapter: Adapter, known: Sequence[FaultPattern], sch
 
 
 def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
-    """Return the shrunk reproductions that a baseline lacks to accept some findings, and those reproductions too."""
+    """Return the shrunk reproductions that must be added to a baseline so that it covers all of `findings`.
+
+    Replaying a new entry may reveal further faults. These get entries too, because they would fail the next run.
+    """
     known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
     added: list[Reproduction] = []
     listable = (found for found in findings if found.symptom.kind != "adapter")

@@ -1,4 +1,4 @@
-"""The file format of a baseline: what a library's maintainers have reviewed, and do not want to fail their CI job.
+"""Read and extend a *baseline*: a TOML file of reviewed findings that should not fail a library's CI job.
 
 A table `[[known]]` is one known finding, like an expected failure in pytest. A table `[[accept]]` accepts a deviation
 that is part of the library's design, under any circumstances.
@@ -29,12 +29,12 @@ HEADING = """\
 
 
 def severity_of(name: str) -> str:
-    """Return what it means to accept deviations from a guard or a duty."""
+    """Return "unsafe", "harmless" or "neglected duty" for the name of a guard or a duty."""
     return "neglected duty" if name in DUTIES else "unsafe" if GUARDS[name].is_needed else "harmless"
 
 
 class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """Accepts the deviations that have these fields of `DeviationKind`. A missing field matches all values."""
+    """An `[[accept]]` entry, which tolerates every deviation that matches its fields. An omitted field matches all."""
 
     guard: str
     role: Role | None = None
@@ -50,7 +50,11 @@ class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_
 
 
 class KnownFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The fields of a `FaultPattern`, a reason, and a `StoredSchedule` in JSON that shows the finding."""
+    """A `[[known]]` entry, which describes one known bug.
+
+    `symptom`, `cause` and `needs` identify the bug, as in `FaultPattern`. `schedule` reproduces it, and is a
+    `StoredSchedule` in JSON. `reason` is the maintainers' comment.
+    """
 
     symptom: str
     cause: tuple[str, ...]
@@ -74,7 +78,7 @@ def is_accepted(kind: DeviationKind, baseline: Iterable[AcceptedDeviation]) -> b
 
 
 def entries_for(allow: Collection[str]) -> list[AcceptedDeviation]:
-    """Return entries that accept whole guards and duties. Raises UsageError for an unknown name."""
+    """Convert the names given to `--allow` into baseline entries. Raises UsageError for an unknown name."""
     names = {find_name(name, DUTIES) or name for name in ([allow] if isinstance(allow, str) else allow)}
     guards = allowed_guards(sorted(names - DUTIES.keys()), other_names=DUTIES)
     return [AcceptedDeviation(name) for name in sorted(guards | (names & DUTIES.keys()))]
@@ -104,7 +108,7 @@ def read_baseline(path: Path) -> Baseline:
 
 
 def append_to_baseline(path: Path, findings: Iterable[Reproduction]) -> None:
-    """Add entries to a file, which need not exist. Its text stays as it is, with the maintainers' comments."""
+    """Append findings to a baseline, creating the file if necessary. Existing entries and comments are preserved."""
     text = read_file(path).decode() if path.is_file() else HEADING
     text = "\n".join([text.rstrip("\n") + "\n", *map(entry_text, findings)])
     try:
@@ -123,7 +127,7 @@ def entry_text(found: Reproduction) -> str:
 
 
 def schedule_text(saved: StoredSchedule) -> str:
-    """Return JSON with a line for each event. It has no single quote, which might end its string in TOML."""
+    """Format a schedule as JSON, one event per line. Single quotes are escaped, so that a TOML string can hold it."""
     fields = {
         name: value for name, value in msgspec.to_builtins(saved).items() if name in StoredSchedule.__struct_fields__
     }

@@ -71,7 +71,11 @@ def source_directories(command: str) -> list[Path]:
 
 
 def find_source(file: str, names: Mapping[int, str], directories: Iterable[Path]) -> list[str]:
-    """Return the lines of the file that defines these functions at these lines; none if it is missing or changed."""
+    """Search `directories` for the source of a measured file, and return its lines, or [] if it is not found.
+
+    `names` maps line numbers to function names. A file is accepted only if it defines those functions at those lines,
+    which rules out other files of the same name.
+    """
     for directory in directories:
         with suppress(OSError, IndexError):
             lines = (directory / PurePosixPath(file).name).read_text(encoding="utf-8", errors="replace").split("\n")
@@ -86,7 +90,11 @@ def is_declared(name: str, lines: Sequence[str]) -> bool:
 
 
 def library_files(sources: Mapping[str, Sequence[str]], packages: Sequence[str]) -> list[str]:
-    """Select the files of the named packages. By default, leave out the kit, and `main` unless it is all there is."""
+    """Select the measured files that belong to the library, ignoring generated code.
+
+    If the user named `packages`, these are their files. Otherwise, they are all files outside the kit and the package
+    `main`, or the files of `main` if nothing else was measured.
+    """
     files = [file for file, lines in sources.items() if not any(map(GENERATED.match, lines))]
     if packages:
         prefixes = tuple(package.removesuffix("...").rstrip("/") + "/" for package in packages)

@@ -108,7 +108,7 @@ def setup_kinds(cluster: AdapterCluster) -> Iterator[str]:
 
 
 class InputClassifier:
-    """Follows a finished run, because the kind of an input depends on the state in which it arrived."""
+    """Classifies the inputs of a finished run, such as "read at a follower", by tracking each server's state."""
 
     def __init__(self, cluster: AdapterCluster) -> None:
         self._cluster = cluster
@@ -135,9 +135,10 @@ class InputClassifier:
                 self._last_leader_term = max(self._last_leader_term, step.state.term)
 
     def is_appended(self, position: int) -> bool:
-        """Return whether the server appends the change that the next event requests, at once or while it still leads.
+        """Return whether the server accepted the membership change that the event at `position` requests.
 
-        Some libraries refuse a change by appending an empty entry or the same members. That does not count.
+        The server may append the change at once, or later while it is still leader. Some libraries refuse a change by
+        appending an empty entry or an unchanged configuration, which does not count.
         """
         asked, *later = self._cluster.executed[position:]
         server = asked.event.server
@@ -188,7 +189,7 @@ class InputClassifier:
     def _read_kinds(self, executed: Executed) -> Iterator[str]:
         server, state = executed.event.server, executed.before
         members = state.configuration or self._cluster.configurations(self._logs[server])[-1]
-        if self._has_resumed and "lease_free_reads" in self._cluster.can:  # otherwise only a recovery reads
+        if self._has_resumed and "lease_free_reads" in self._cluster.can:  # otherwise only the liveness test reads
             yield "read after a pause"
         if state.role == "leader":
             yield "read at a deposed leader" if state.term < self._last_leader_term else "read at a leader"

@@ -9,7 +9,10 @@ GO_ADVICE = "For Go, build the adapter with `go build -cover -coverpkg=.,LIBRARY
 
 
 def measure_coverage(recording: CoverageRecording, command: str) -> CodeCoverage:
-    """Call this after all processes have ended. A failure is part of the result, so that it cannot hide the verdict."""
+    """Return the library's code coverage. Call this after all adapter processes have ended.
+
+    If coverage cannot be measured, the result says why. An exception would keep the user from seeing the verdict.
+    """
     try:
         if recording.files(GO_METADATA):
             tool, data, functions = "go build -cover", GO_COUNTERS, read_go_functions(recording, command)

@@ -18,7 +18,7 @@ PYTHON_DATA = "arcs"
 
 
 class CoverageRecording(NamedTuple):
-    """The directory for the data of all processes, and the library's packages if the user has named them."""
+    """Where the adapter processes write their coverage data, and which packages the user wants to measure."""
 
     directory: Path
     packages: tuple[str, ...] = ()

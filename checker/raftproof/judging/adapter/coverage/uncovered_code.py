@@ -32,7 +32,7 @@ class MeasuredFunction(NamedTuple):
     blocks: Sequence[CodeBlock]
     source: Sequence[str]
     one_way_lines: Sequence[int] = ()
-    """The conditions with an outcome that never occurred and has no statements, such as an `if` without `else`."""
+    """The lines of conditions whose untaken branch is empty, such as an always true `if` without an `else`."""
 
 
 @dataclass(frozen=True)
@@ -112,7 +112,7 @@ def find_gaps(function: MeasuredFunction) -> Iterator[CodeGap]:
 
 
 def excerpt_of(source: Sequence[str], line: int, end_line: int) -> dict[int, str]:
-    """Return the first lines of a gap after one line of context, without comments and blank lines."""
+    """Return the start of some uncovered code by line number, with one line of context and no comments or blanks."""
 
     def is_code(number: int) -> bool:
         text = source[number - 1].strip() if number <= len(source) else ""

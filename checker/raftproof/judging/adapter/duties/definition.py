@@ -1,4 +1,4 @@
-"""Defines a duty: a rule that examines one turn of a server, and says whether an action was due and was taken."""
+"""How a duty is defined: by a function that examines one input to a server, and says whether the server did its job."""
 
 import inspect
 from collections.abc import Callable, Collection, Iterator
@@ -13,7 +13,7 @@ from raftproof.judging.adapter.duties.turns import Input, ObservedTurn
 
 @dataclass(kw_only=True)
 class Turn(ObservedTurn):
-    """Everything that a duty can examine: a turn, and its server's `memory` as it was before that turn."""
+    """The argument of every duty check: one input to a server, its effects, and what was known before (`memory`)."""
 
     memory: ServerMemory
 
@@ -25,7 +25,7 @@ class Turn(ObservedTurn):
 
 
 class Due(NamedTuple):
-    """One occasion on which a duty has fallen due.
+    """One occasion on which a duty required a server to act, and whether the server did.
 
     Attributes:
         is_met: Whether the server has done what it had to.
@@ -47,7 +47,7 @@ Subject = Literal["leader", "other", "any"]
 
 @dataclass(frozen=True, eq=False)
 class Duty:
-    """A named rule.
+    """Something that a server must do, with the function that checks it and the texts for reports.
 
     Attributes:
         check: A function that yields the occasions on which the duty falls due in a turn. The duty takes its name and
@@ -86,5 +86,5 @@ def duty(
     step_lemmas: tuple[str, ...] = (),
     waits_for_disk: bool = True,
 ) -> Callable[[DutyCheck], Duty]:
-    """Return a decorator that turns a rule into a `Duty`. The arguments become the attributes of the duty."""
+    """Return a decorator that turns a check function into a `Duty`. The arguments become the duty's attributes."""
     return lambda check: Duty(check, subject, inputs, neglect, source, step_lemmas, waits_for_disk)

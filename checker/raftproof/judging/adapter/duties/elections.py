@@ -62,7 +62,7 @@ def ask_before_a_new_term(turn: Turn) -> Iterator[Due]:
     source="thesis 4.1",
 )
 def apply_changes_before_campaigning(turn: Turn) -> Iterator[Due]:
-    """A server that uses a configuration only once it is applied does not campaign while a committed one is waiting."""
+    """If membership changes take effect when applied, a server applies the committed ones before it campaigns."""
     server = turn.before
     committed = [members for index, members in server.changes if index <= server.state.commit][-1]
     is_outdated = server.state.configuration is not None and not server.state.configuration.has_voters_of(committed)
@@ -92,7 +92,7 @@ def ask_all_voters(turn: Turn) -> Iterator[Due]:
     step_lemmas=("counts_votes",),
 )
 def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
-    """With the votes of a quorum, a candidate becomes leader; with their pre-votes, a pre-candidate a candidate."""
+    """A candidate with a quorum of votes becomes leader. A pre-candidate with a quorum becomes a candidate."""
     campaign = turn.memory.campaign
     if campaign and turn.input is AWAITED_VOTE.get(turn.before.role) and campaign.is_granted_by(turn.delivery):
         granted = {*campaign.granted, turn.message.sender}
@@ -108,7 +108,7 @@ def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     step_lemmas=("waits_for_a_quorum", "counts_only_granted_pre_votes"),
 )
 def wait_for_pre_votes(turn: Turn) -> Iterator[Due]:
-    """A pre-candidate becomes a candidate only with the pre-votes of a quorum, all received since it has asked."""
+    """A pre-candidate becomes a candidate only if a quorum has granted pre-votes during its current campaign."""
     campaign = turn.memory.campaign
     if campaign and turn.before.role == "pre-candidate" and turn.after.role in ("candidate", "leader"):
         granted = campaign.maybe_granted | ({turn.message.sender} if is_grant(turn.message) else set())
@@ -147,7 +147,7 @@ def deserves_vote(turn: Turn) -> bool:
 
 
 def may_hear_leader(turn: Turn) -> bool:
-    """Return whether the server may ignore candidates because it has a leader, or is one (thesis 4.2.3)."""
+    """Return whether the server may ignore candidates because it leads or may have a live leader (thesis 4.2.3)."""
     lease_tick, clock = turn.memory.lease_tick, turn.history.clock
     if turn.before.role == "leader" or turn.event.hears_leader:
         return True
@@ -168,7 +168,7 @@ def grants_vote(turn: Turn) -> bool:
     step_lemmas=("grants_its_vote",),
 )
 def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
-    """A voter without a leader grants its free vote, or a pre-vote, to a voter whose log is up to date."""
+    """A voter that has no leader and has not voted grants its vote or pre-vote to a voter with an up-to-date log."""
     are_voters = turn.before.is_voter(turn.server) and turn.before.is_voter(turn.message.sender)
     if are_voters and deserves_vote(turn) and not may_hear_leader(turn):
         yield Due(grants_vote(turn), turn.sender)
@@ -182,7 +182,7 @@ def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
     step_lemmas=("grants_its_vote",),
 )
 def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
-    """A learner or a new server grants its vote like a voter, because it may not know yet that it has become one."""
+    """A learner or a new server grants its vote, because it may have become a voter without knowing it yet."""
     is_asked = not turn.before.may_be_voter(turn.server) and turn.before.is_voter(turn.message.sender)
     if is_asked and deserves_vote(turn) and not may_hear_leader(turn):
         yield Due(grants_vote(turn), turn.sender)
@@ -196,7 +196,7 @@ def vote_as_a_learner(turn: Turn) -> Iterator[Due]:
     step_lemmas=("grants_its_vote",),
 )
 def vote_for_an_unknown_server(turn: Turn) -> Iterator[Due]:
-    """A voter grants its vote also to a server that its log does not name yet."""
+    """A voter grants its vote even to a server whose addition is not in the voter's log yet."""
     is_asked = turn.before.is_voter(turn.server) and turn.before.is_unknown(turn.message.sender)
     if is_asked and deserves_vote(turn) and not may_hear_leader(turn):
         yield Due(grants_vote(turn), turn.sender)
@@ -232,7 +232,7 @@ def ignore_disruptive_servers(turn: Turn) -> Iterator[Due]:
     step_lemmas=("adopts_newer_term",),
 )
 def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
-    """A server adopts the newer term of a leader, and that of a response which it is waiting for."""
+    """A server adopts a newer term that it sees in a leader's message, or in a rejection of its own request."""
     message, server = turn.message, turn.before
     is_awaited = turn.input in TO_LEADER if server.role == "leader" else turn.input is AWAITED_VOTE.get(server.role)
     if message.term > server.term and server.is_member(message.sender) and server.is_member(turn.server):
@@ -250,7 +250,7 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     step_lemmas=("follows_its_leader",),
 )
 def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
-    """A server answers a leader of an older term with its own term."""
+    """A server replies to a leader of an older term, so that this leader learns the newer term."""
     if turn.message.term < turn.before.term and turn.before.is_member(turn.message.sender):
         yield Due(tells_its_term(turn), turn.sender)
 
@@ -263,7 +263,7 @@ def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
     step_lemmas=("tells_an_old_candidate",),
 )
 def answer_an_old_candidate(turn: Turn) -> Iterator[Due]:
-    """A server without a leader answers a request for a pre-vote in an older term with its own term."""
+    """A server without a leader replies to an outdated pre-vote request, so that the sender learns the newer term."""
     is_known = turn.before.is_voter(turn.message.sender) and turn.before.is_voter(turn.server)
     if turn.message.term < turn.before.term and is_known and not may_hear_leader(turn):
         yield Due(tells_its_term(turn), turn.sender)

@@ -1,4 +1,4 @@
-"""Facts about a server that follow from its earlier inputs but that no step reports, such as its leader."""
+"""Infer the parts of a server's state that adapters do not report, such as its current leader and its timers."""
 
 from dataclasses import dataclass, field
 
@@ -16,7 +16,7 @@ from raftproof.oracle import steps as msg
 
 @dataclass
 class Campaign:
-    """One round of vote or pre-vote requests. Both sets of grants include the campaigning server itself."""
+    """One round of vote or pre-vote requests, with the responses so far. The server's own vote counts as granted."""
 
     position: int
     reason: CampaignReason | None
@@ -27,7 +27,7 @@ class Campaign:
     refused: set[str] = field(default_factory=set)
 
     def is_granted_by(self, response: SentMessage) -> bool:
-        """Return whether a response is a grant that the server has to count."""
+        """Return whether a response grants a vote for this campaign, so that the candidate must count it."""
         request = response.cause
         if request is None or request.at.position < self.position or response.message.term > request.message.term:
             return False
@@ -40,7 +40,7 @@ def is_grant(message: msg.Message) -> bool:
 
 @dataclass
 class ServerMemory:
-    """What is known about a server from its turns since it last started.
+    """What a server must remember, as inferred from its inputs and outputs since it last started.
 
     Attributes:
         leader: The leader that the server certainly follows.
@@ -48,7 +48,7 @@ class ServerMemory:
         voted: When the server last granted a vote or began a campaign, if nothing has reset its timer since.
         lease_tick: The last tick at which the server may have heard a leader; None if it has since campaigned.
         timer_tick: The last tick at which the election timer may have been reset.
-        campaign: The server's current campaign, if it began in a clear turn.
+        campaign: The server's current campaign, if we know which input started it.
     """
 
     lease_tick: int | None
@@ -71,9 +71,9 @@ class ServerMemory:
         self.leadership.note(turn)
 
     def _note_campaign(self, turn: ObservedTurn) -> None:
-        if turn.begins_campaign and turn.is_clear:
+        if turn.begins_campaign and turn.is_unambiguous:
             self.campaign = Campaign(turn.at.position, self._reason_to_campaign(turn), {turn.server}, {turn.server})
-        elif not turn.is_clear or turn.after.term != turn.before.term:
+        elif not turn.is_unambiguous or turn.after.term != turn.before.term:
             self.campaign = None
         elif self.campaign and turn.input in VOTES:
             if self.campaign.is_granted_by(turn.delivery):
@@ -94,17 +94,17 @@ class ServerMemory:
         has_changed = after is not before and (
             (after.term, after.role, after.configurations) != (before.term, before.role, before.configurations)
         )
-        if has_changed or not turn.is_clear or turn.begins_campaign or turn.event.do == "timeout":
+        if has_changed or not turn.is_unambiguous or turn.begins_campaign or turn.event.do == "timeout":
             self.leader = self.heard_leader = self.voted = None
-        if turn.is_clear and hears_leader and after.role == "follower" and turn.sends_to(turn.sender):
+        if turn.is_unambiguous and hears_leader and after.role == "follower" and turn.sends_to(turn.sender):
             self.leader, self.heard_leader, self.voted = turn.sender, turn.at, None
-        elif turn.is_clear and (has_voted or turn.begins_campaign):
+        elif turn.is_unambiguous and (has_voted or turn.begins_campaign):
             self.voted = turn.at
-        if hears_leader or not turn.is_clear or "leader" in (before.role, after.role):
+        if hears_leader or not turn.is_unambiguous or "leader" in (before.role, after.role):
             self.lease_tick = turn.at.tick
         elif turn.begins_campaign:
             self.lease_tick = None
         is_reset = hears_leader or has_voted or has_changed or turn.begins_campaign
         # Only ticks measure the election timer. The other inputs that take time may fire it, or leave it alone.
-        if is_reset or turn.input in ("timeout", "heartbeat") or not (turn.is_clear and after.may_campaign):
+        if is_reset or turn.input in ("timeout", "heartbeat") or not (turn.is_unambiguous and after.may_campaign):
             self.timer_tick = turn.at.tick

@@ -1,4 +1,4 @@
-"""What is remembered about a leader for one term: its followers, its pending reads and its leadership transfer."""
+"""Track what a leader must know during its term: its followers' progress, its pending reads and its transfer."""
 
 from dataclasses import dataclass, field
 from typing import Literal
@@ -61,7 +61,7 @@ class MemberLink:
         self.is_waiting &= self._awaited_response(turn) is None
 
     def _awaited_response(self, turn: ObservedTurn) -> msg.AppendEntriesResponse | None:
-        """Return the message of a turn if it is the member's first response to `last_request`."""
+        """Return the delivered message if it is the member's first response to `last_request`, and otherwise None."""
         request = turn.answered_request
         if request and request.message is self.last_request:
             response = turn.message
@@ -104,7 +104,10 @@ class MemberLink:
         return bool(responses) and all(sent.is_handled for sent in (*earlier, *responses))
 
     def progress_of(self, turn: ObservedTurn, peer: str) -> object:
-        """Return a value that changes as the member catches up, or None if it is up to date, busy or removed."""
+        """Summarize how far `peer` has caught up, so that two heartbeats can be compared to see whether it is stuck.
+
+        Returns None if no progress is expected, because the member is up to date, busy or removed.
+        """
         leader, follower = turn.before, turn.history.views[peer]
         is_behind = follower.log_position < leader.log_position or follower.state.commit < leader.state.commit
         is_busy = follower.pending or follower.applied < follower.state.commit or follower.was_removed(peer)
@@ -136,7 +139,10 @@ class OwedRead:
         return self.request.event.value in turn.history.settled
 
     def ends_round(self, answered: RunTime | None) -> bool:
-        """Return whether a quorum has answered the present round. See `TermInOffice.answered_by_quorum`."""
+        """Return whether a quorum has answered the current heartbeat round.
+
+        `answered` is the result of `TermInOffice.answered_by_quorum`.
+        """
         return self.round_start is not None and answered is not None and answered.position >= self.round_start
 
     def is_overdue(self, turn: ObservedTurn, answered: RunTime | None) -> bool:
@@ -147,7 +153,11 @@ class OwedRead:
         return reader == turn.server if self.request.position == self.arrival else self._has_reached(turn, reader)
 
     def _has_reached(self, turn: ObservedTurn, reader: str) -> bool:
-        """Return whether the server `reader` can now answer the read that it forwarded, and had no cause to drop it."""
+        """Return whether the follower `reader`, which forwarded this read, should have answered it by now.
+
+        The follower must have received the leader's replies and applied all committed entries. It is excused if it may
+        have dropped the read, for example because it restarted or campaigned.
+        """
         history = turn.history
         view = history.views[reader]
         is_undisturbed = history.started[reader] < self.request.position and history.campaigned[reader] < self.arrival
@@ -160,7 +170,7 @@ class OwedRead:
 
 @dataclass
 class OngoingTransfer:
-    """A leadership transfer that may be in progress. `target` is None unless the transfer is certainly in progress."""
+    """A leadership transfer that was requested. `target` is None if the leader may have refused or abandoned it."""
 
     target: str | None
     tick: int
@@ -192,7 +202,10 @@ class TermInOffice:
         return max(link.acknowledged if link else 0, (leader.state.match or {}).get(peer, 0))
 
     def answered_by_quorum(self, turn: ObservedTurn) -> RunTime | None:
-        """Return the latest time T for which each server of a quorum has accepted a message sent at T or later."""
+        """Return when the leader was last in contact with a quorum, or None if it has not been yet.
+
+        This is the latest time T such that each server of some quorum has accepted a message sent at T or later.
+        """
         answers = [(link.answered, peer) for peer, link in self.links.items() if link.answered]
         servers = set()
         for moment, server in [(turn.at, turn.server), *sorted(answers, reverse=True)]:
@@ -202,9 +215,10 @@ class TermInOffice:
         return None
 
     def answered_without_loss(self, turn: ObservedTurn) -> RunTime | None:
-        """Return `answered_by_quorum` if a heartbeat round ends in which no message to or from a quorum was lost.
+        """Like `answered_by_quorum`, but return None unless a heartbeat round has just ended without message loss.
 
-        Any of those messages might have been the one that confirms a read.
+        Only the links to one quorum must be free of loss. Read deadlines use this stricter test, because any lost
+        message might have been the one that confirms a read.
         """
         if not turn.is_heartbeat:
             return None
@@ -212,7 +226,11 @@ class TermInOffice:
         return self.answered_by_quorum(turn) if turn.before.is_quorum([turn.server, *reached]) else None
 
     def hears_quorum(self, turn: ObservedTurn) -> bool:
-        """Return whether a quorum has answered the leader within the last half of the shortest election timeout."""
+        """Return whether a quorum has answered so recently that the leader has no reason to step down.
+
+        Recently means within half of the shortest election timeout, or one heartbeat interval if that is longer. Taking
+        only half leaves a margin, so that a library that gives up on its quorum early is not accused.
+        """
         clock, answered = turn.history.clock, self.answered_by_quorum(turn)
         if answered is None or turn.input in ("timeout", "check_quorum"):
             return False
@@ -226,7 +244,7 @@ class TermInOffice:
         for message in turn.sends:
             if isinstance(message, FROM_LEADER) and message.term == turn.after.term and message.to in self.links:
                 self.links[message.to].note_sent(message, turn)
-        if not turn.is_clear:
+        if not turn.is_unambiguous:
             self._restart_deadlines(turn)
 
     def _note_rounds(self, turn: ObservedTurn) -> None:
@@ -249,7 +267,7 @@ class TermInOffice:
             link.heard_tick = turn.at.tick
             if isinstance(turn.message, TO_LEADER) and turn.message.term == turn.after.term:
                 link.confirmed = max(link.confirmed, msg.acknowledged_index(turn.message) or 0)
-                if turn.is_clear:
+                if turn.is_unambiguous:
                     link.note_response(turn)
         if turn.input in ("timeout", "check_quorum"):  # these inputs need not fire the leader's other timers
             for link in self.links.values():
@@ -273,12 +291,12 @@ class TermInOffice:
         if transfer := self.transfer:
             elapsed = turn.at.tick - transfer.tick
             has_expired = turn.input == "tick" and elapsed > TRANSFER_TIMEOUTS * clock.max_election_ticks
-            if turn.is_clear and (has_expired or turn.event.do == "timeout"):
+            if turn.is_unambiguous and (has_expired or turn.event.do == "timeout"):
                 self.transfer = None
             elif elapsed >= clock.min_election_ticks - 1 or not turn.after.is_voter(transfer.target or ""):
                 transfer.target = None
-        if any(map(turn.before.may_be_voter, targets)) or (targets and not turn.is_clear):
-            is_certain = turn.is_clear and turn.event.do == "transfer" and not (self.transfer or turn.refused)
+        if any(map(turn.before.may_be_voter, targets)) or (targets and not turn.is_unambiguous):
+            is_certain = turn.is_unambiguous and turn.event.do == "transfer" and not (self.transfer or turn.refused)
             is_possible = targets[0] != turn.server and turn.before.is_voter(targets[0])
             self.transfer = OngoingTransfer(targets[0] if is_certain and is_possible else None, turn.at.tick)
             self.was_asked_to_transfer = True

@@ -1,4 +1,4 @@
-"""Check the duties during a run: divide the events into turns, apply the rules, and count the results."""
+"""Check the duties during a run: match each input with its effects, run the duty checks, and count the results."""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
@@ -46,7 +46,7 @@ class Neglect(NamedTuple):
 
 @dataclass
 class GracePeriod:
-    """Extra time for a leader to meet a duty that it did not meet in the turn when the duty fell due."""
+    """A few extra heartbeat rounds for a leader that did not meet a duty at once, for example because it batches."""
 
     duty: Duty
     due: Due
@@ -55,7 +55,10 @@ class GracePeriod:
     rounds: int = 0
 
     def count_round(self, turn: Turn) -> None:
-        """Count the heartbeat round that ends in this turn, if both a quorum and the concerned member have answered."""
+        """Use up one round of the grace period if a heartbeat round has just ended.
+
+        A round counts only if a quorum has answered it, as well as the member that the duty concerns, if there is one.
+        """
         if turn.is_heartbeat:
             link = turn.leadership.links.get(self.due.peer or "")
             answers = [turn.leadership.answered_by_quorum(turn), *([link.answered] if link else [])]
@@ -122,7 +125,7 @@ class DutyMonitor:
         turn = self._open_turns.pop(server, None)
         if turn is None or event.do not in ("sync", "complete"):
             if turn is not None:
-                turn.is_clear = False
+                turn.is_unambiguous = False
                 self._end_turn(turn)
             turn = self._begin_turn(event, message, steps)
         history.views[server] = view
@@ -130,7 +133,7 @@ class DutyMonitor:
         history.add_outputs(steps, turn.at)
         if view.was_removed(server) and not (view.role == "leader" and view.may_be_voter(server)):
             self._removed.add(server)
-            turn.is_clear &= turn.before.role == "leader"
+            turn.is_unambiguous &= turn.before.role == "leader"
         if turn.begins_campaign or event.do == "timeout":
             history.campaigned[server] = position
         if event.do in ("crash", "restart", "fail") or event.crash_after is not None:
@@ -158,8 +161,8 @@ class DutyMonitor:
         if message is not None:
             self._delivered.add(message.id)
         at = RunTime(self._position, self._ticks[server])
-        is_clear = has_arrived and not view.pending
-        return Turn(event, at, received, is_repeated, has_arrived, is_clear, history, view, view, memory=memory)
+        is_unambiguous = has_arrived and not view.pending
+        return Turn(event, at, received, is_repeated, has_arrived, is_unambiguous, history, view, view, memory=memory)
 
     def _forget(self, turn: Turn) -> None:
         """Reset the memory of a server that crashes, restarts, or may stop because a write has failed."""
@@ -175,12 +178,12 @@ class DutyMonitor:
     def _end_turn(self, turn: Turn) -> None:
         grace = self._grace_periods.pop(turn.server, None)
         # After any other input, such as a timeout or a transfer, the leader may have a reason to refuse.
-        if grace and turn.is_clear and turn.stays_leader and turn.input in (grace.began.input, *ROUTINE_INPUTS):
+        if grace and turn.is_unambiguous and turn.stays_leader and turn.input in (grace.began.input, *ROUTINE_INPUTS):
             self._continue_grace(grace, turn)
-        if turn.is_clear:
+        if turn.is_unambiguous:
             self._check(turn, waits_for_disk=True)
         turn.memory.note(turn)
-        if turn.is_clear:
+        if turn.is_unambiguous:
             self._explain_messages(turn)
 
     def _check(self, turn: Turn, waits_for_disk: bool) -> None:
@@ -207,7 +210,7 @@ class DutyMonitor:
             self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised))
 
     def _explain_messages(self, turn: Turn) -> None:
-        """Record what caused each message that a clear turn sends, and mark the received message as handled."""
+        """Record that the turn's input caused the messages that were sent, and mark the received message as handled."""
         if turn.received:
             turn.received.is_handled = True
         for message in turn.sends:

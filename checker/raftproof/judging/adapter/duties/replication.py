@@ -36,7 +36,7 @@ def follow_the_leader(turn: Turn) -> Iterator[Due]:
     step_lemmas=("follows_its_leader",),
 )
 def follow_an_unknown_leader(turn: Turn) -> Iterator[Due]:
-    """A server follows and answers also a leader that its log does not name yet."""
+    """A server follows and answers a leader even if that leader's addition is not in the server's log yet."""
     if turn.message.term >= turn.before.term and turn.before.is_unknown(turn.message.sender):
         yield Due(turn.after.role == "follower" and turn.sends_to(turn.sender), turn.sender)
 
@@ -110,7 +110,7 @@ def back_off(turn: Turn) -> Iterator[Due]:
     step_lemmas=("heartbeats_send_entries", "acknowledgements_end_probes", "stays_aligned", "accepts_entries"),
 )
 def replicate_in_time(turn: Turn) -> Iterator[Due]:
-    """While no message is lost, a member that lacks entries or the commit index keeps getting closer to its leader."""
+    """As long as no message is lost, a member whose log or commit index is behind keeps catching up."""
     for peer, link in turn.leadership.links.items():
         if link.progress is not None and turn.begins_round_for(peer) and link.was_lossless(turn, peer):
             has_moved = link.progress_of(turn, peer) != link.progress
@@ -133,7 +133,7 @@ def commit_in_time(turn: Turn) -> Iterator[Due]:
         matches = {peer: leadership.match_index(leader, peer) for peer in leadership.links}
         matches[turn.server] = leader.state.last
         for index in sorted(set(matches.values()), reverse=True):
-            if index > leadership.inherited and leader.is_quorum([each for each in matches if matches[each] >= index]):
+            if index > leadership.inherited and leader.is_quorum([peer for peer in matches if matches[peer] >= index]):
                 yield Due(turn.after.state.commit >= index)
                 return
 
@@ -177,6 +177,6 @@ def send_commits_at_once(turn: Turn) -> Iterator[Due]:
     source="thesis 4.1",
 )
 def send_committed_changes_at_once(turn: Turn) -> Iterator[Due]:
-    """A leader that commits a membership change tells the members that are up to date, even if other commits wait."""
+    """A leader that commits a membership change tells the up-to-date members, without waiting for a heartbeat."""
     if turn.after.has_change_in(turn.before.state.commit, turn.after.state.commit):
         yield from tells_waiting_members(turn)

@@ -12,13 +12,15 @@ Changes = tuple[tuple[int, TraceConfiguration], ...]
 
 
 class PossibleMembers:
-    """Membership facts about the configurations that a server may be using, cached because every turn needs them."""
+    """Caches the voters, members and quorums of all the configurations that a server may be using."""
 
     def __init__(self, configurations: tuple[TraceConfiguration, ...]) -> None:
         self.configurations = configurations
-        self.voters = frozenset.intersection(*(each.voters for each in configurations))
-        self.possible_voters = frozenset().union(*(each.voters | each.outgoing for each in configurations))
-        self.members = frozenset.intersection(*(each.voters | each.outgoing | each.learners for each in configurations))
+        self.voters = frozenset.intersection(*(members.voters for members in configurations))
+        self.possible_voters = frozenset().union(*(members.voters | members.outgoing for members in configurations))
+        self.members = frozenset.intersection(
+            *(members.voters | members.outgoing | members.learners for members in configurations)
+        )
         self._quorums: dict[frozenset[str], int] = {}
 
     def count_quorums(self, servers: frozenset[str]) -> int:
@@ -117,7 +119,7 @@ def is_listed(server: str, members: TraceConfiguration) -> bool:
 def view_of(
     name: str, state: TraceState, log: Sequence[TracedEntry], applied: int, pending: int, first: TraceConfiguration
 ) -> ReportedServer:
-    """Return the view of a server. `first` is the cluster's initial configuration."""
+    """Build a `ReportedServer` from a server's state and log. `first` is the cluster's initial configuration."""
     changes = ((0, first), *[(index, entry.configuration) for index, entry in enumerate(log, 1) if entry.configuration])
     oldest = sum(index <= applied for index, _ in changes) - 1
     configurations = tuple(members for _, members in changes[oldest:])

@@ -99,7 +99,7 @@ def append_forwarded_writes(turn: Turn) -> Iterator[Due]:
 
 
 def is_ready(turn: Turn) -> bool:
-    """Return whether a leader is idle, has committed an entry of its term, and has no reason to doubt its quorum."""
+    """Return whether a leader is idle, has committed an entry of its term, and has recently heard from a quorum."""
     return turn.before.is_idle and turn.leadership.has_committed(turn.before) and turn.leadership.hears_quorum(turn)
 
 
@@ -159,6 +159,7 @@ def forward_reads(turn: Turn) -> Iterator[Due]:
 
 
 def settles_reads(turn: Turn, kind: str) -> Iterator[Due]:
+    """Check that the leader answers or refuses its pending reads of the given kind in time (see `OwedRead`)."""
     reads = [read for read in turn.leadership.reads if read.kind == kind]
     if reads and turn.stays_leader and turn.is_steady_voter(turn.server):
         answered = turn.leadership.answered_without_loss(turn)
@@ -177,7 +178,7 @@ LOST_READ = f"at server {{peer}} is neither answered nor refused after {READ_ROU
     step_lemmas=("starts_reads", "keeps_reads", "confirms_reads", "answers_reads", "rounds_grow"),
 )
 def serve_reads(turn: Turn) -> Iterator[Due]:
-    """A read that reaches a leader is answered or refused, if the leader stays in office and a quorum answers it."""
+    """A leader answers or refuses each read, provided that it stays leader and keeps hearing from a quorum."""
     yield from settles_reads(turn, "usual")
 
 

@@ -1,4 +1,4 @@
-"""Cluster-wide facts about a run: the current view of each server, the sent messages, and the answers to clients."""
+"""Cluster-wide facts about a run: the state of each server, the sent messages, and the answers to clients."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -18,7 +18,7 @@ CampaignReason = Literal["timeout", "transfer"]
 
 
 class RunTime(NamedTuple):
-    """A point in time: the position of an event in the run, and the time on that event's server's clock."""
+    """When an event happened: its position in the run, and the tick count of the server that handled it."""
 
     position: int
     tick: int
@@ -38,12 +38,12 @@ class SentMessage:
 
     Attributes:
         at: When the message was sent.
-        is_explained: Whether the message was sent in a clear turn (see `turns`). `cause`, `request` and `reason` are
-            known only if it was.
+        is_explained: Whether we know which input made the server send the message. Only then are `cause`, `request` and
+            `reason` set.
         cause: The received message that caused this message, or None if that delivery was a duplicate.
         request: The client request that the message forwards.
         reason: For a vote request, why its sender campaigns.
-        is_handled: Whether the message has been received in a clear turn.
+        is_handled: Whether the message has certainly been processed, in an unambiguous turn (see `turns`).
     """
 
     message: msg.Message
@@ -60,9 +60,9 @@ class RunHistory:
 
     Attributes:
         can: The capabilities that the adapter has declared for the run.
-        clock: The library's timers if they run, and otherwise those that the protocol assumes.
+        clock: The library's timeouts if its own timers run, and otherwise the defaults of the adapter protocol.
         has_ticks: Whether the library's own timers run.
-        views: Each server after its last event.
+        views: The latest reported state of each server.
         down: The servers that are crashed, or may have stopped after a failed write.
         started: For each server, the position of its last crash, restart or failed write.
         campaigned: For each server, the position of the last turn in which it may have begun a campaign.

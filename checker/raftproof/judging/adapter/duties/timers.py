@@ -26,6 +26,7 @@ def time_out(turn: Turn) -> Iterator[Due]:
 
 
 def waits_since(reset: RunTime | None, turn: Turn) -> Iterator[Due]:
+    """Check that the server does not campaign within the shortest election timeout after its timer was reset."""
     if reset and turn.at.tick - reset.tick < turn.history.clock.min_election_ticks and not turn.may_be_sole_voter:
         yield Due(not turn.begins_campaign, turn.memory.leader)
 
@@ -80,7 +81,7 @@ def send_heartbeats(turn: Turn) -> Iterator[Due]:
     step_lemmas=("keeps_leading", "finds_a_live_quorum"),
 )
 def keep_leading(turn: Turn) -> Iterator[Due]:
-    """A leader that a quorum answers stays in office, unless it learns of a newer term or hands over."""
+    """A leader that hears from a quorum stays leader, unless it learns of a newer term or transfers leadership."""
     leadership = turn.leadership
     has_newer_term = turn.received and turn.message.term > turn.before.term
     hands_over = leadership.was_asked_to_transfer or turn.transfer_targets or not turn.is_steady_voter(turn.server)

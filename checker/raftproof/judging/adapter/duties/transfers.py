@@ -33,7 +33,7 @@ def forward_transfers(turn: Turn) -> Iterator[Due]:
     step_lemmas=("starts_transfers",),
 )
 def start_a_transfer(turn: Turn) -> Iterator[Due]:
-    """An idle leader that is asked for a transfer to a voter with its whole log sends that voter TimeoutNow."""
+    """When asked to transfer leadership to a voter that is up to date, an idle leader sends it TimeoutNow."""
     leader, leadership, target = turn.before, turn.leadership, turn.event.member or ""
     is_free = is_ready(turn) and not leadership.transfer
     is_possible = target != turn.server and leader.is_voter(target) and leader.is_voter(turn.server)
@@ -100,7 +100,7 @@ def transfer_only_to_voters(turn: Turn) -> Iterator[Due]:
     step_lemmas=("transfers_on_request",),
 )
 def transfer_only_on_request(turn: Turn) -> Iterator[Due]:
-    """A leader that stays a voter sends TimeoutNow only to the target of a transfer."""
+    """Unless it is leaving the voters, a leader sends TimeoutNow only to the target of a requested transfer."""
     for successor in successors_of(turn) if turn.is_steady_voter(turn.server) else ():
         yield Due(successor in (*turn.leadership.targets, *turn.transfer_targets), successor)
 

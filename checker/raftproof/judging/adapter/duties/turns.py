@@ -1,9 +1,10 @@
-"""A *turn* is one input to a server, together with all its effects on that server. Duties are rules about turns.
+"""A *turn* is one input to a server, together with all its effects on that server. Duties are checked turn by turn.
 
 With pending writes, a turn lasts until the disk has caught up, because a server may hold back its messages until then.
-A turn is *clear* if its effects are known to result from its input. A turn is not clear if a second input arrives
-before the disk has caught up, if the server crashes, or if the input may have been dropped. Few duties fall due in such
-a turn.
+
+Most duties are checked only in unambiguous turns, whose effects are known to result from their input. A turn is
+ambiguous if a second input arrives before the disk has caught up, or if the input may have been dropped. A turn in
+which the server crashes is not checked at all.
 """
 
 from collections.abc import Sequence
@@ -33,7 +34,7 @@ class ObservedTurn:
         at: When the turn began. The time includes the `duration` of the input.
         received: The delivered message.
         is_repeated: Whether that message has been delivered before.
-        has_arrived: Whether the input has certainly reached a running library, even if the turn is not clear.
+        has_arrived: Whether the input has certainly reached a running library, even if the turn is ambiguous.
         refused: The clients' requests that the server has refused in this turn.
         replicates_to: The servers to which the server sends entries, a snapshot or a heartbeat.
         begins_campaign: Whether the server asks for pre-votes, or becomes a candidate in a new term.
@@ -45,7 +46,7 @@ class ObservedTurn:
     received: SentMessage | None
     is_repeated: bool
     has_arrived: bool
-    is_clear: bool
+    is_unambiguous: bool
     history: RunHistory
     before: ReportedServer
     after: ReportedServer
@@ -63,7 +64,7 @@ class ObservedTurn:
         self.duration = duration_of(self.event.do, self.history.clock)
 
     def add(self, steps: Sequence[msg.TraceStep], after: ReportedServer) -> None:
-        """Add the effects of one of the turn's events."""
+        """Add newly reported steps to this turn. `after` is the server's state after those steps."""
         self.after = after
         for step in steps:
             self.refused += step.refused
@@ -79,7 +80,7 @@ class ObservedTurn:
 
     @property
     def delivery(self) -> SentMessage:
-        """The record of the delivered message, for a duty whose inputs are all messages."""
+        """The record of the delivered message. Use this only if the turn's input is a message."""
         assert self.received is not None
         return self.received
 
@@ -100,7 +101,7 @@ class ObservedTurn:
 
     @property
     def answered_request(self) -> SentMessage | None:
-        """The request of the server's current term that the delivered message answers for the first time."""
+        """The request to which the delivered message responds. None for a duplicate, or a request of another term."""
         request = self.received.cause if self.received and not self.is_repeated else None
         return request if request and request.message.term == self.before.term else None
 
@@ -119,7 +120,10 @@ class ObservedTurn:
 
     @property
     def transfer_targets(self) -> list[str]:
-        """The servers to which this turn's input may be asking the server to transfer leadership."""
+        """The possible targets of a leadership transfer that this input requests; empty if it requests none.
+
+        A forwarded message of unknown origin might request a transfer to any other server.
+        """
         if not self.history.has_transfers:
             return []
         if self.request and self.request.event.do == "transfer":
@@ -128,7 +132,7 @@ class ObservedTurn:
         return self.others if may_be_forwarded else []
 
     def ends_period(self, since_tick: int, ticks: int) -> bool:
-        """Return whether another period of this many ticks, counted from `since_tick`, ends during this turn."""
+        """Return whether a timer that started at `since_tick` and fires every `ticks` ticks would fire in this turn."""
         elapsed = self.at.tick - since_tick
         return elapsed // ticks > (elapsed - self.duration) // ticks
 

@@ -129,14 +129,14 @@ def check_adapter(
 
 
 def prefer_replayable(faults: Collection[Reproduction]) -> Collection[Reproduction]:
-    """Omit the violations that only the search can see, if it has gone on to a violation that a replay shows."""
+    """Drop the faults that a replay cannot reproduce, provided that at least one violation can be reproduced."""
     replayable = [found for found in faults if found.is_repeated]
     return replayable if any(found.symptom.kind in VIOLATIONS for found in replayable) else faults
 
 
 @dataclass
 class LibraryCheck:
-    """The work of `check_adapter`. Its results are valid at any time, so also after KeyboardInterrupt."""
+    """Runs the explorations of `check_adapter` and collects their results, which remain usable after Ctrl-C."""
 
     adapter: Adapter
     allowed: frozenset[str]

@@ -22,19 +22,19 @@ SUBJECTS = {
     "joint": "change_voters",
     "pre_vote": "pre_vote",
 }
-"""The capability for each bound that is the subject of its explorations. Without it, they are skipped."""
+"""The capability that each bound needs. If the adapter lacks it, explorations with that bound are skipped."""
 
 DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
-"""The same for bounds without which an exploration still says much."""
+"""The capability that each minor bound needs. If the adapter lacks it, explorations run without that bound."""
 
 OF_OUR_CORE = ("saved_commits", "lost_entries", "redundant_changes", "batch_bytes", "election_rule", "commit_rule")
-"""The bounds that no adapter can follow."""
+"""The bounds that apply only to our own core, and never to an adapter."""
 
 FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
-"""Each network has the faults of those before it."""
+"""The kinds of network, from the most reliable to the least reliable."""
 
 LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
-"""Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
+"""A cheaper alternative to "snapshots and pipelining": without heartbeats, it needs a third of the steps."""
 
 TWO_TERMS = Exploration("two terms", Bounds(terms=2, writes=0))
 ONE_WRITE = Exploration("one write", Bounds(terms=1, writes=1))
@@ -44,15 +44,18 @@ EXPLORATIONS = {
     for exploration in (TWO_TERMS, ONE_WRITE, *BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))
     if exploration is not FIVE_SERVER_ELECTIONS
 }
-"""An adapter is not explored term by term, so it needs the restrictions. Elections among five servers would be too
-large even with them."""
+"""The built-in explorations for adapters, by name.
+
+They use restricted bounds, because a library cannot be explored one term at a time as our core can. Elections among
+five servers would be too large even so.
+"""
 
 DEFAULT_EXPLORATIONS = ("one server", "crash points", "one write", "learners", "lost snapshots", "PreVote", "two terms")
 """The explorations that run without options. They are small enough for most libraries to finish them."""
 
 
 def lacking(capabilities: Capabilities, bounds: Bounds) -> dict[str, str]:
-    """Return the bounds that need a capability which the adapter lacks, each with that capability."""
+    """Return the bounds that the adapter does not support, each mapped to the capability that is missing."""
     needs = (SUBJECTS | DETAILS).items()
     return {bound: needed for bound, needed in needs if getattr(bounds, bound) and needed not in capabilities.can}
 
@@ -86,7 +89,7 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
 
 
 def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration | None:
-    """Return an exploration within an adapter's capabilities; None if it cannot follow its subject."""
+    """Adapt an exploration to an adapter's capabilities. Return None if it tests a feature that the adapter lacks."""
     missing = lacking(capabilities, exploration.bounds)
     # No other exploration has a single server, so that one is kept in any case.
     if missing.keys() & SUBJECTS and exploration.bounds.all_servers > 1:

@@ -1,4 +1,4 @@
-"""Convert behaviours of a library's model into schedules, which a whole cluster can replay without hashes."""
+"""Convert the model checker's counterexamples into schedules, which can be replayed, shrunk and saved."""
 
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
@@ -16,7 +16,7 @@ from raftproof.model import Deliver, Network, Step
 
 
 class ModelTransition(NamedTuple):
-    """An event of the model, the state before it, and its step. There is no step if the library fails."""
+    """One event of a counterexample, with the state before it and its effects. `step` is None if the library fails."""
 
     before: GlobalState
     event: Event
@@ -30,12 +30,12 @@ def transitions_of(found: Counterexample) -> list[ModelTransition]:
 def library_inputs(
     steps: LibrarySteps, transitions: Iterable[ModelTransition]
 ) -> Iterator[tuple[ModelTransition, LibraryInput]]:
-    """Yield each transition that reaches the library, with its input."""
+    """Pair each transition with the input that the library gets. Skip those without one, such as message losses."""
     for transition in transitions:
         pid, input, is_lost = transition.event
         node: Any = transition.before.processes[pid]
         if not (is_lost or isinstance(input, CrashWithin)):
-            yield transition, steps.move_of(node, input)  # type: ignore[arg-type]
+            yield transition, steps.library_input_of(node, input)  # type: ignore[arg-type]
 
 
 def events_of(steps: LibrarySteps, transitions: Iterable[ModelTransition]) -> tuple[ClusterEvent, ...]:
@@ -59,7 +59,7 @@ def events_of(steps: LibrarySteps, transitions: Iterable[ModelTransition]) -> tu
 
 
 class MessageOrigins:
-    """For each message, the events that have sent it, and its position there: a schedule names a message by these."""
+    """Remembers which events sent each message, because a schedule identifies a message by the event that sent it."""
 
     def __init__(self, keeps: bool) -> None:
         self._keeps = keeps

@@ -24,82 +24,91 @@ from raftproof.judging.adapter.model_checking.library_states import (
 from raftproof.judging.adapter.model_checking.state_dumps import field_lines
 from raftproof.judging.adapter.step_descriptions import describe_result
 
-WALK_MOVES = 16
+WALK_STEPS = 16
 
 MIN_AUDITED = 30_000
 MAX_AUDITED_PER_CALL = 20
-"""The audit repeats as many moves as the search has asked for. After a small search it repeats more, within these."""
+"""A small search is audited with up to this many steps for each of its own, to get closer to `MIN_AUDITED`."""
 
 MAX_EXECUTED_PER_AUDITED = 3
-"""A move after the first history of its state does not count. In a tiny search, most states have no other."""
+"""Limits the audit's total work, in executed steps for each step that it wants to audit.
+
+A step counts as audited only if its state was reached by a different input sequence than in the search, and a tiny
+search has few such sequences.
+"""
 
 REPLAY_INTERVAL = 64
-"""Up to this number, each new state is replayed at once. Later, one of this many is."""
+"""To test determinism, this many new states are all replayed, and after that only one in this many."""
 
 
 # Equal futures
 
 
 def audit(library: Library, min_audited: int = MIN_AUDITED) -> int:
-    """Compare the remembered outcomes with uninterrupted runs of the library; return the number of compared moves.
+    """Test that states with equal hashes behave alike, and return the number of steps that were compared.
 
-    The search has run each move only after the first history of a state. A random walk through the remembered outcomes
-    reaches the same states by other histories.
+    The search reached each state by just one input sequence, and cached the outcome of each input there. The audit
+    takes random walks that reach the same states by other sequences, runs them on the library, and compares the
+    outcomes.
     """
     choice = random.Random(0).choice
     starts = [state for state in library.states.values() if state.outcomes]
     wanted = max(library.calls, min(min_audited, MAX_AUDITED_PER_CALL * library.calls))
-    # Most moves have no effect. Each distinct outcome gets the same chance, so that walks get somewhere.
-    groups = cache(moves_by_outcome)
+    # Most inputs have no effect. Each distinct outcome gets the same chance, so that walks get somewhere.
+    groups = cache(inputs_by_outcome)
     compared = 0
     executed = 0
     while starts and compared < wanted and executed < MAX_EXECUTED_PER_AUDITED * wanted:
         start = choice(starts)
         state: LibraryState | None = start
         walk: list[LibraryInput] = []
-        while state is not None and groups(state) and len(walk) < WALK_MOVES:
+        while state is not None and groups(state) and len(walk) < WALK_STEPS:
             compared += state.history != (*start.history, *walk)
-            outcome, moves = choice(groups(state))
-            walk.append(choice(moves))
+            outcome, library_inputs = choice(groups(state))
+            walk.append(choice(library_inputs))
             state = outcome.state
         verify(library, start, walk)
         executed += max(1, len(walk))
     return compared
 
 
-def moves_by_outcome(state: LibraryState) -> list[tuple[Outcome, list[LibraryInput]]]:
-    """Group the moves of a state by their next state and sent messages; each group has one of its outcomes."""
+def inputs_by_outcome(state: LibraryState) -> list[tuple[Outcome, list[LibraryInput]]]:
+    """Group a state's inputs by their effect: the next state and the sent messages. Return (outcome, inputs) pairs."""
     groups: dict[Any, list[LibraryInput]] = defaultdict(list)
     examples = {}
-    for move, outcome in state.outcomes.items():
+    for library_input, outcome in state.outcomes.items():
         if outcome is not None:
             key = (outcome.state, outcome.report and outcome.report.sends)
-            groups[key].append(move)
+            groups[key].append(library_input)
             examples[key] = outcome
-    return [(examples[key], moves) for key, moves in groups.items()]
+    return [(examples[key], library_inputs) for key, library_inputs in groups.items()]
 
 
 def verify(library: Library, start: LibraryState, walk: Sequence[LibraryInput]) -> None:
-    """Run remembered moves after the inputs of a state. Raises UnsoundHashError for another outcome."""
+    """Run the inputs of `walk` on the library from `start`. Raises UnsoundHashError if a cached outcome is wrong."""
     state: LibraryState | None = start
-    for position, (move, reply) in enumerate(zip_longest(walk, library.replies(start.server, start.history, walk))):
+    for position, (library_input, reply) in enumerate(
+        zip_longest(walk, library.replies(start.server, start.history, walk))
+    ):
         assert state is not None
-        outcome = state.outcomes[move]
+        outcome = state.outcomes[library_input]
         assert outcome is not None
         if not is_same(outcome.reply, reply):
             other = (*start.history, *walk[:position])
-            require_repeatable(library, state.server, (*state.history, move))
-            require_repeatable(library, state.server, (*other, move))
-            findings = [f"But if it then {move}:", f"  first: {result_text(outcome.reply)}"]
+            require_repeatable(library, state.server, (*state.history, library_input))
+            require_repeatable(library, state.server, (*other, library_input))
+            findings = [f"But if it then {library_input}:", f"  first: {result_text(outcome.reply)}"]
             findings.append(f"  second: {result_text(reply)}")
             if reply is not None and reply.report is outcome.report:  # only the hashes differ
-                findings += field_lines(*(library.dump(state.server, (*each, move)) for each in (state.history, other)))
+                findings += field_lines(
+                    *(library.dump(state.server, (*history, library_input)) for history in (state.history, other))
+                )
             raise too_coarse(state.server, state.history, other, findings)
         state = outcome.state
 
 
 def is_same(known: LibraryResponse, reply: LibraryResponse | None) -> bool:
-    """The texts of errors may have addresses or times."""
+    """Return whether two responses agree. Error texts are ignored, because they may contain addresses or times."""
     return reply is not None and (known.hash, known.report) == (reply.hash, reply.report)
 
 
@@ -113,14 +122,14 @@ def result_text(reply: LibraryResponse | None) -> str:
 
 
 def replay_new_state(library: Library, state: LibraryState) -> None:
-    """Replay some of the new states of a search. A field that differs between replays would make it endless."""
+    """Spot-check that a new state has a reproducible hash, because the search would otherwise never end."""
     count = len(library.states)
     if count <= REPLAY_INTERVAL or count % REPLAY_INTERVAL == 0:
         require_repeatable(library, state.server, state.history)
 
 
 def require_repeatable(library: Library, server: str, history: Sequence[LibraryInput]) -> None:
-    """Run a history twice. Raises UnsoundHashError unless the results are the same."""
+    """Run a sequence of inputs twice. Raises UnsoundHashError unless the results are the same."""
     first, second = (next(library.replies(server, history[:-1], history[-1:]), None) for _ in range(2))
     if first is not None and not is_same(first, second):
         lines = history_lines(f"Server {server} ran this history twice, with different results:", history)

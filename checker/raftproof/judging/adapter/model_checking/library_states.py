@@ -48,7 +48,7 @@ class RunResponse(msgspec.Struct, forbid_unknown_fields=True):
 
 @dataclass(eq=False, slots=True)
 class LibraryInput:
-    """An input, followed by a restart if the server crashes. `message` is the one that it delivers."""
+    """One input to a server, with the adapter requests that perform it. A crash includes the following restart."""
 
     event: ClusterEvent
     message: Message | None
@@ -60,14 +60,14 @@ class LibraryInput:
 
 @dataclass(eq=False, slots=True)
 class ReportedSteps:
-    """The steps with which the adapter has responded to a move."""
+    """The steps that the adapter reported for one input, and the messages that these steps send."""
 
     steps: tuple[TraceStep, ...]
     sends: tuple[Message, ...]
 
 
 class LibraryResponse(NamedTuple):
-    """The adapter's response to a move: a hash and a report, or the library's `error`."""
+    """The adapter's response to one input: the new state's hash and the reported steps, or the library's `error`."""
 
     hash: str
     report: ReportedSteps | None
@@ -76,18 +76,18 @@ class LibraryResponse(NamedTuple):
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryState:
-    """All states of a server with one hash. `history` is the first input sequence that led to it."""
+    """A state of one server, identified by its hash. `history` is the first input sequence that led to it."""
 
     server: str
     hash: str
     view: ReportedView
     history: tuple[LibraryInput, ...]
     outcomes: dict[LibraryInput, "Outcome | None"] = field(default_factory=dict)
-    """The result of each move that was asked; None if the adapter does not support it."""
+    """The cached result of each input that was tried in this state; None if the adapter does not support the input."""
 
 
 class Outcome(NamedTuple):
-    """The result of a move. If the library fails, there is only an `error`."""
+    """The next state and the reported steps after one input. If the library fails, only `error` is set."""
 
     state: LibraryState | None
     report: ReportedSteps | None
@@ -108,7 +108,7 @@ class UnsoundHashError(Exception):
 
 
 class StepLimitError(Exception):
-    """The search has asked the library for as many steps as it may."""
+    """Raised when the search has used up its budget of library steps."""
 
 
 class TimeLimitError(StepLimitError):
@@ -116,13 +116,14 @@ class TimeLimitError(StepLimitError):
 
 
 class Library:
-    """The states that an adapter has shown since its response `begun` to "begin".
+    """Executes single steps of a library's servers through the adapter, and caches the states and outcomes.
 
-    Methods raise AdapterError, MalformedStepError, UnsoundHashError and NoResponseError.
+    `begun` is the adapter's response to the request "begin". Methods raise AdapterError, MalformedStepError,
+    UnsoundHashError and NoResponseError.
 
     Attributes:
-        calls: The number of moves that the search has asked for.
-        max_calls: Beyond it, `outcome` raises StepLimitError.
+        calls: The number of inputs that the library has executed for the search.
+        max_calls: The limit for `calls`, beyond which `outcome` raises StepLimitError.
         deadline: After this `time.time()`, every request to the adapter raises TimeLimitError instead.
         unsupported: The kinds of requests that the adapter does not support, with its reasons.
         on_new_state: Is called with each new state.
@@ -149,11 +150,11 @@ class Library:
         self._reports: dict[bytes, ReportedSteps] = {}
         self._messages: dict[str | int | None, Message] = {}
         self._views: dict[ReportedView, ReportedView] = {}
-        self.move = cache(self._new_move)
+        self.input_for = cache(self._new_input)
         self.empty_disk = cache(self._new_empty_disk)
         self._views_after: dict[tuple[int, ReportedSteps], tuple[ReportedView, ...]] = {}
 
-    def _new_move(self, event: ClusterEvent, message_id: str | int | None = None) -> LibraryInput:
+    def _new_input(self, event: ClusterEvent, message_id: str | int | None = None) -> LibraryInput:
         request = event.request(message_id)
         request.pop("server", None)
         crashes = event.do == "crash" or event.crash_after is not None
@@ -165,32 +166,32 @@ class Library:
         """Return the state before the first start."""
         return LibraryState(self.names[pid], "", self.viewer.empty(pid), ())
 
-    def outcome(self, state: LibraryState, move: LibraryInput) -> Outcome | None:
-        """Return the result of a move; None if the adapter does not support it."""
-        if move not in state.outcomes:
+    def outcome(self, state: LibraryState, library_input: LibraryInput) -> Outcome | None:
+        """Return what a server does with an input in `state`, or None if the adapter does not support the input."""
+        if library_input not in state.outcomes:
             if self.max_calls is not None and self.calls >= self.max_calls:
                 raise StepLimitError
             self.calls += 1
-            reply = next(self.replies(state.server, state.history, [move]), None)
-            state.outcomes[move] = reply and self._outcome_of(state, move, reply)
-        return state.outcomes[move]
+            reply = next(self.replies(state.server, state.history, [library_input]), None)
+            state.outcomes[library_input] = reply and self._outcome_of(state, library_input, reply)
+        return state.outcomes[library_input]
 
-    def _outcome_of(self, before: LibraryState, move: LibraryInput, reply: LibraryResponse) -> Outcome:
+    def _outcome_of(self, before: LibraryState, library_input: LibraryInput, reply: LibraryResponse) -> Outcome:
         if reply.report is None:
             return Outcome(None, None, reply.error)
         view = self.views_after(before.view, reply.report)[-1]
         state = self.states.get((before.server, reply.hash))
         if state is None:
-            state = LibraryState(before.server, reply.hash, view, (*before.history, move))
+            state = LibraryState(before.server, reply.hash, view, (*before.history, library_input))
             self.states[state.server, state.hash] = state
             self.on_new_state(state)
         elif view != state.view:
             finding = "But the two histories end with different terms, votes, roles, logs or commit indexes."
-            raise too_coarse(state.server, state.history, (*before.history, move), [finding])
+            raise too_coarse(state.server, state.history, (*before.history, library_input), [finding])
         return Outcome(state, reply.report)
 
     def views_after(self, view: ReportedView, report: ReportedSteps) -> tuple[ReportedView, ...]:
-        """Return a view, followed by the view after each step of a report."""
+        """Return the server's visible states during a report: first `view`, and then the state after each step."""
         key = (id(view), report)
         if key not in self._views_after:
             views = [view]
@@ -203,13 +204,13 @@ class Library:
     # Requests
 
     def replies(
-        self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput]
+        self, server: str, history: Sequence[LibraryInput], library_inputs: Sequence[LibraryInput]
     ) -> Iterator[LibraryResponse]:
-        """Run a new server through a history and more moves. Yield the replies to these, up to a failure."""
-        results = iter(self._run(server, history, moves))
-        for move in moves:
+        """Start a new server, replay `history`, and yield the response to each further input until one fails."""
+        results = iter(self._run(server, history, library_inputs))
+        for library_input in library_inputs:
             steps: list[Any] = []
-            for request in move.requests:
+            for request in library_input.requests:
                 result = next(results)
                 if result.unsupported is not None:
                     self.unsupported[request["do"]] = result.unsupported
@@ -221,16 +222,16 @@ class Library:
             yield LibraryResponse(result.hash or "", self._report(steps))
 
     def dump(self, server: str, history: Sequence[LibraryInput]) -> Any:
-        """Return the whole state after a history, as JSON values; None if the adapter shows none."""
+        """Return a server's internal state after the inputs in `history`, or None if the adapter provides no dumps."""
         return self._run(server, history[:-1], history[-1:], dump=True)[-1].dump
 
     def _run(
-        self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput], **more: Any
+        self, server: str, history: Sequence[LibraryInput], library_inputs: Sequence[LibraryInput], **more: Any
     ) -> list[RunResult]:
         if self.deadline is not None and time.time() > self.deadline:
             raise TimeLimitError
-        inputs = [request for move in moves for request in move.requests]
-        earlier = [request for move in history for request in move.requests]
+        inputs = [request for library_input in library_inputs for request in library_input.requests]
+        earlier = [request for library_input in history for request in library_input.requests]
         request = {"do": "run", "server": server, "history": earlier, "inputs": inputs, **more}
         try:
             said = self._adapter.ask(request)
@@ -267,7 +268,7 @@ class Library:
 
 
 def fault_of(results: Sequence[RunResult], inputs: int) -> str:
-    """Return why some results do not fit a number of inputs; "" if they do."""
+    """Validate the results of a "run" request with `inputs` inputs. Return the problem, or "" if there is none."""
     for result in results:
         if [result.steps, result.error, result.unsupported].count(None) != 2:
             return 'expected exactly one of "steps", "error" and "unsupported" in each result'
@@ -280,7 +281,7 @@ def fault_of(results: Sequence[RunResult], inputs: int) -> str:
 def too_coarse(
     server: str, one: Sequence[LibraryInput], other: Sequence[LibraryInput], findings: Sequence[str]
 ) -> UnsoundHashError:
-    """Return the error for two histories with the same hash, which are different states."""
+    """Build the error for an incomplete hash: two input sequences lead to equal hashes but different states."""
     lines = [f"After each of these two histories, server {server} has the same hash."]
     lines += history_lines("First history:", one) + history_lines("Second history:", other)
     advice = "So the hash omits a field that affects behaviour. Add it to the adapter's dump."
@@ -288,9 +289,9 @@ def too_coarse(
 
 
 def history_lines(title: str, history: Sequence[LibraryInput]) -> list[str]:
-    """Return a history as numbered lines, without the first start."""
+    """Describe a sequence of inputs in numbered lines, omitting the server's initial start."""
     return (
-        [title, *(f"{number:3}. {move}" for number, move in enumerate(history[1:], 1))]
+        [title, *(f"{number:3}. {library_input}" for number, library_input in enumerate(history[1:], 1))]
         if history[1:]
         else [f"{title} it has just started."]
     )

@@ -1,6 +1,6 @@
-"""Wrap a library's server as a model process. Each step is judged in the same way as a step in a trace.
+"""Wrap a library's server as a process for the model checker, and judge each step like a step in a trace.
 
-The inputs are schedule events that name no server. A proposal or a read is numbered by its value.
+Inputs are `ClusterEvent`s with an empty server name. For a write or a read, the event's number identifies the value.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -39,12 +39,12 @@ ModelInput = ClusterEvent | CrashWithin | Deliver
 CLIENT_REQUESTS = ("propose", "read")
 
 FIRST_WRITES = 10_000
-"""Plus a term: the number of the write that stands in for a no-op. It is above the numbers of all other writes."""
+"""If a new leader appends no no-op, it is offered an extra write instead, with the number `FIRST_WRITES + term`."""
 
-ENDLESS_HIDDEN_STEPS = 12
+ENDLESS_HASH_ONLY_STEPS = 12
 
 MAX_WRITES = 4
-"""A crash within a step comes after at most this many writes, and a message to each other server."""
+"""The number of disk writes per step that crash points allow for, in addition to one message to each other server."""
 
 
 def event(do: EventKind, number: int = 0, member: str | None = None, to: Membership | None = None) -> ClusterEvent:
@@ -57,7 +57,7 @@ NO_MONITOR_STATE = MonitorState()
 
 
 class ParentPointer(NamedTuple):
-    """The step that first led to a node or sent a message. Without a node `before`, it is the start of the server."""
+    """The step that first produced a state or a message. `before` is None if that step is the server's start."""
 
     pid: int
     before: "LibraryNode | None"
@@ -66,17 +66,17 @@ class ParentPointer(NamedTuple):
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryNode:
-    """A state of a library's server, with the monitor state of the validator. Equal nodes are one object.
+    """A server's state in the model: the library's state plus the validator's. Equal nodes are one object.
 
-    `hidden_steps` counts the steps that have changed only its hash. Without a bound on them, it is that of the first
-    input sequence that led here.
+    `hash_only_steps` counts the steps so far that changed nothing but the hash. If such steps are not limited, the
+    count is not part of the node's identity, and comes from the first input sequence that led here.
     """
 
     state: LibraryState
     monitor: MonitorState
     crash_after: int | None
     parent: ParentPointer
-    hidden_steps: int = 0
+    hash_only_steps: int = 0
 
     def __repr__(self) -> str:
         return f"server {self.state.server} with the hash {self.state.hash[:8]}"
@@ -84,35 +84,36 @@ class LibraryNode:
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryMessage:
-    """A message, with the content that the judge knows. Equal messages are one object.
+    """A message in the model's network, with what the validator knows about it. Equal messages are one object.
 
-    A vote request is sent twice: once for a receiver that has heard from a leader recently, if the adapter can tell it.
+    If the adapter supports it, each vote request exists in two versions, so that the search covers both cases: the
+    receiver has recently heard from a leader (`hears_leader`), or it has not.
     """
 
     shown: msg.Message
     content: Content
     hears_leader: bool
     forwards: EventKind | None
-    """The kind of the client's request that it forwards to a leader, if it does."""
+    """"propose" or "read" if the message forwards a client's request to the leader, and otherwise None."""
     parent: ParentPointer
     position: int
-    """Its position among the messages that its first step sent to the same receiver."""
+    """The index of this message among those that the step `parent` sent to the same receiver."""
 
     def __repr__(self) -> str:
         return str(self.shown)
 
 
 class StepContext(NamedTuple):
-    """The facts about a move that its steps do not show."""
+    """Facts that are needed to count an input against the bounds, but that the reported steps do not show."""
 
     forwarded: EventKind | None = None
     """The kind of the client's request that the delivered message forwards."""
     leaves_a_trace: bool = True
-    """Whether doing it twice is more than doing it once: the state has changed, or the network counts copies."""
+    """Whether repeating the input can lead to a new state, because the server changed or the network counts copies."""
 
 
 class ValidatedInput(NamedTuple):
-    """The monitor state after some steps, the content of each sent message, and the facts for the constraint."""
+    """The cached result of judging one input: the validator's new state, the messages' contents, and action labels."""
 
     monitor: MonitorState
     contents: tuple[Content, ...]
@@ -129,7 +130,10 @@ class ViolationError(Exception):
 
 
 class EndlessStateError(Exception):
-    """A server gets ever new hashes by steps without a visible effect. `states` are those around the last of them."""
+    """Raised when a server's hash keeps changing without any visible effect, so that the search would never end.
+
+    `states` contains the states before and after the last such step.
+    """
 
     def __init__(self, *states: LibraryState) -> None:
         super().__init__("a server's state grows without bound")
@@ -137,11 +141,13 @@ class EndlessStateError(Exception):
 
 
 class LibrarySteps:
-    """The steps of all servers of a library, within bounds. `failure` is the exception that has aborted a search.
+    """The transition function of a library's model: lists each server's possible inputs, and executes and judges them.
 
-    A *hidden* step changes a server's hash, but nothing that the specification or a bound sees. If a library numbers
-    its messages, they never end. `max_hidden_steps` limits them for each server; without it, EndlessStateError aborts
-    the search after `ENDLESS_HIDDEN_STEPS`. For `remembers_past`, see `ServerValidator`.
+    Some steps change only a server's hash, and nothing that the specification or a bound can see. A library that
+    numbers its messages can take such hash-only steps forever, so `max_hash_only_steps` limits them for each server. If
+    it is None, EndlessStateError aborts the search after `ENDLESS_HASH_ONLY_STEPS` of them.
+
+    `failure` stores the exception that aborted a search. For `remembers_past`, see `ServerValidator`.
     """
 
     def __init__(
@@ -149,10 +155,10 @@ class LibrarySteps:
         library: Library,
         bounds: Bounds,
         allow: Collection[str],
-        max_hidden_steps: int | None = None,
+        max_hash_only_steps: int | None = None,
         remembers_past: bool = False,
     ) -> None:
-        self._max_hidden_steps = max_hidden_steps
+        self._max_hash_only_steps = max_hash_only_steps
         self.library = library
         self.bounds = bounds
         self.remembers_past = remembers_past
@@ -182,7 +188,7 @@ class LibrarySteps:
     # Inputs
 
     def inputs(self, node: LibraryNode) -> Iterator[ModelInput]:
-        """Yield the timeouts, requests and crashes; the constraint limits their number."""
+        """Yield the timeouts, requests and crashes that a server may get. `LibraryConstraint` limits how often."""
         bounds = self.bounds
         server = node.state.view.node.server
         if self._may_campaign(server.id, server.current_term + 1):
@@ -229,11 +235,11 @@ class LibrarySteps:
                 changed(members, change).voters not in (members.voters, frozenset())
                 and not change.added & members.removed
             ):
-                add, remove = (tuple(self.library.names[pid] for pid in sorted(each)) for each in change)
+                add, remove = (tuple(self.library.names[pid] for pid in sorted(pids)) for pids in change)
                 yield replace(event("change_voters"), add=add, remove=remove)
 
     def _changes(self, members: core.Configuration, pid: int) -> Iterator[Membership]:
-        """A server only moves from learner to voter to removed, and the last voter stays."""
+        """Yield the memberships to which server `pid` may be changed. Nobody is demoted, and the last voter stays."""
         if self.bounds.replacements_only:
             return
         if self.bounds.promotions_only:
@@ -254,7 +260,7 @@ class LibrarySteps:
         parent = ParentPointer(node.parent.pid, node, input)
         if isinstance(input, CrashWithin):
             return Step(
-                self._node(node.state, node.monitor, parent, node.hidden_steps, input.outputs),
+                self._node(node.state, node.monitor, parent, node.hash_only_steps, input.outputs),
                 (),
                 (ActionLabel(crashes=1),),
             )
@@ -266,19 +272,19 @@ class LibrarySteps:
             self.failure = error
             raise SearchAborted(error) from error
 
-    def move_of(self, node: LibraryNode, input: ClusterEvent | Deliver) -> LibraryInput:
+    def library_input_of(self, node: LibraryNode, input: ClusterEvent | Deliver) -> LibraryInput:
         if not isinstance(input, Deliver):
             crash_after = None if input.do == "crash" else node.crash_after
-            return self.library.move(input if crash_after is None else replace(input, crash_after=crash_after))
+            return self.library.input_for(input if crash_after is None else replace(input, crash_after=crash_after))
         message: LibraryMessage = input.message  # type: ignore[assignment]
         delivery = DELIVERY
         if message.hears_leader or node.crash_after is not None:
             delivery = replace(DELIVERY, hears_leader=message.hears_leader, crash_after=node.crash_after)
-        return self.library.move(delivery, message.shown.id)
+        return self.library.input_for(delivery, message.shown.id)
 
     def _step(self, node: LibraryNode, input: ClusterEvent | Deliver, parent: ParentPointer) -> Step | Deferral:
-        move = self.move_of(node, input)
-        outcome = self.library.outcome(node.state, move)
+        library_input = self.library_input_of(node, input)
+        outcome = self.library.outcome(node.state, library_input)
         if outcome is None:
             return DEFER
         state, report, error = outcome
@@ -286,27 +292,27 @@ class LibrarySteps:
             raise ViolationError(properties.NO_PANIC.name, str(error))
         was = node.state.view.node
         if self._is_beyond_terms(was.server, report) or (
-            not self.bounds.forwarding and only_forwards(move, was, report)
+            not self.bounds.forwarding and only_forwards(library_input, was, report)
         ):
             return DEFER
-        if state is node.state and len(move.requests) == 1 and not has_output(report):
-            return Step(node) if move.message else DEFER
+        if state is node.state and len(library_input.requests) == 1 and not has_output(report):
+            return Step(node) if library_input.message else DEFER
         received: LibraryMessage | None = input.message if isinstance(input, Deliver) else None  # type: ignore[assignment]
         content = received.content if received else None
         forwarded = received.forwards if received else None
         context = StepContext(forwarded, state is not node.state or self._counts_copies)
-        key = (id(node.monitor), id(node.state.view), move, report, id(content), context)
+        key = (id(node.monitor), id(node.state.view), library_input, report, id(content), context)
         if key not in self._validated:
-            self._validated[key] = self._judge(node, move, report, content, context)
+            self._validated[key] = self._judge(node, library_input, report, content, context)
         monitor, contents, outputs = self._validated[key]
-        is_hidden = state is not node.state and state.view is node.state.view and monitor is node.monitor
-        hidden_steps = node.hidden_steps + (is_hidden and not outputs)
-        if self._max_hidden_steps is None and hidden_steps > ENDLESS_HIDDEN_STEPS:
+        is_hash_only = state is not node.state and state.view is node.state.view and monitor is node.monitor
+        hash_only_steps = node.hash_only_steps + (is_hash_only and not outputs)
+        if self._max_hash_only_steps is None and hash_only_steps > ENDLESS_HASH_ONLY_STEPS:
             raise EndlessStateError(node.state, state)
-        if self._max_hidden_steps is not None and hidden_steps > self._max_hidden_steps:
+        if self._max_hash_only_steps is not None and hash_only_steps > self._max_hash_only_steps:
             return DEFER
-        sends = self._sends(report.sends, contents, parent, forwarded_request(was, move, forwarded))
-        return Step(self._node(state, monitor, parent, hidden_steps), sends, outputs)
+        sends = self._sends(report.sends, contents, parent, forwarded_request(was, library_input, forwarded))
+        return Step(self._node(state, monitor, parent, hash_only_steps), sends, outputs)
 
     def _is_beyond_terms(self, before: core.ServerState, report: ReportedSteps) -> bool:
         for step in report.steps:
@@ -323,19 +329,26 @@ class LibrarySteps:
         return False
 
     def _judge(
-        self, node: LibraryNode, move: LibraryInput, report: ReportedSteps, content: Content, context: StepContext
+        self,
+        node: LibraryNode,
+        library_input: LibraryInput,
+        report: ReportedSteps,
+        content: Content,
+        context: StepContext,
     ) -> ValidatedInput:
         view = node.state.view
-        require_matching(node.state.server, move, report)
+        require_matching(node.state.server, library_input, report)
         try:
-            monitor, contents = self.validator.judge(node.monitor, view.log, report.steps, move.message, content)
+            monitor, contents = self.validator.judge(
+                node.monitor, view.log, report.steps, library_input.message, content
+            )
         except StepViolation as refusal:
             is_property = refusal.action in properties.CATALOGUE
             name = refusal.action if is_property else properties.REFINES_THE_SPECIFICATION.name
             raise ViolationError(name, refusal.reason) from None
         except UnknownStateError as error:
             raise ViolationError(properties.REFINES_THE_SPECIFICATION.name, str(error)) from None
-        label = label_of(move, report.steps, self.library.views_after(view, report), context)
+        label = label_of(library_input, report.steps, self.library.views_after(view, report), context)
         return ValidatedInput(
             self._monitors.setdefault(monitor, monitor), contents, () if label == NOTHING else (label,)
         )
@@ -345,12 +358,12 @@ class LibrarySteps:
         state: LibraryState,
         monitor: MonitorState,
         parent: ParentPointer,
-        hidden_steps: int,
+        hash_only_steps: int,
         crash_after: int | None = None,
     ) -> LibraryNode:
-        key = (state, id(monitor), crash_after, 0 if self._max_hidden_steps is None else hidden_steps)
+        key = (state, id(monitor), crash_after, 0 if self._max_hash_only_steps is None else hash_only_steps)
         if key not in self._nodes:
-            self._nodes[key] = LibraryNode(state, monitor, crash_after, parent, hidden_steps)
+            self._nodes[key] = LibraryNode(state, monitor, crash_after, parent, hash_only_steps)
         return self._nodes[key]
 
     def _sends(
@@ -376,10 +389,10 @@ class LibrarySteps:
         return tuple(sends)
 
     def _is_cut(self, sender: int, to: int, message: msg.Message) -> bool:
-        """Return whether the bounds lose a message.
+        """Return whether a message is lost because the bounds cut the link between its sender and its receiver.
 
-        A vote request still reaches the named candidate of the next term. The bounds count on it to learn the term from
-        refusals, as ours does; but many libraries ignore old messages instead.
+        As an exception, a vote request still reaches the server that the bounds name as the next term's candidate,
+        which must learn the current term somehow. Our core learns it from refusals, but many libraries send none.
         """
         if (sender, to) not in self.bounds.cut and (to, sender) not in self.bounds.cut:
             return False
@@ -387,11 +400,11 @@ class LibrarySteps:
         return not (isinstance(message, msg.RequestVote) and self.bounds.candidates.get(next_term) == to)
 
 
-def forwarded_request(before: ModelNode, move: LibraryInput, received: EventKind | None) -> EventKind | None:
+def forwarded_request(before: ModelNode, library_input: LibraryInput, received: EventKind | None) -> EventKind | None:
     if is_leader(before):
         return None  # a leader handles the request itself
-    if move.event.do in CLIENT_REQUESTS:
-        return move.event.do
+    if library_input.event.do in CLIENT_REQUESTS:
+        return library_input.event.do
     return received  # it passes on another server's request
 
 
@@ -399,36 +412,41 @@ def has_output(report: ReportedSteps) -> bool:
     return any(step.sends or step.log or step.applied or step.answers for step in report.steps)
 
 
-def only_forwards(move: LibraryInput, before: ModelNode, report: ReportedSteps) -> bool:
-    """Return whether a server passes a client's request on, and does nothing else that the specification knows."""
-    if move.event.do not in CLIENT_REQUESTS or is_leader(before) or not report.sends:
+def only_forwards(library_input: LibraryInput, before: ModelNode, report: ReportedSteps) -> bool:
+    """Return whether the only effect of an input is that the server forwards a client's request."""
+    if library_input.event.do not in CLIENT_REQUESTS or is_leader(before) or not report.sends:
         return False
     is_quiet = not any(step.log or step.applied or step.answers for step in report.steps)
     return is_quiet and all(isinstance(sent, msg.Other) for sent in report.sends)
 
 
-def require_matching(server: str, move: LibraryInput, report: ReportedSteps) -> None:
-    """Raise MalformedStepError unless the steps of a report belong to its move."""
+def require_matching(server: str, library_input: LibraryInput, report: ReportedSteps) -> None:
+    """Raise MalformedStepError unless the reported steps match the input that the server was given."""
     steps = report.steps
-    asked = replace(move.event, number=move.event.number or 1, server=server)  # the number 0 would mean "begin"
+    asked = replace(
+        library_input.event, number=library_input.event.number or 1, server=server
+    )  # the number 0 would mean "begin"
     start = len(steps)
     fault = ""
-    if len(move.requests) > 1:
+    if len(library_input.requests) > 1:
         start = next((position for position, step in enumerate(steps) if step.event == "start"), start)
         fault = mismatch(ClusterEvent(1, "restart", server), steps[start:], None)
-    fault = fault or mismatch(asked, steps[:start], move.message)
+    fault = fault or mismatch(asked, steps[:start], library_input.message)
     if fault:
-        raise MalformedStepError(f"invalid steps of server {server}, which {move}: {fault}")
+        raise MalformedStepError(f"invalid steps of server {server}, which {library_input}: {fault}")
 
 
 def label_of(
-    move: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ReportedView], context: StepContext
+    library_input: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ReportedView], context: StepContext
 ) -> ActionLabel:
-    """Return the facts about a move that the bounds count and the history records. `views` begin before its steps."""
-    do = move.event.do
+    """Summarize what an input did, so that the model can count it against the bounds and update its history variables.
+
+    `views` contains the server's visible state before the first of `steps`, and after each of them.
+    """
+    do = library_input.event.do
     before = views[0].node
     forwarded, leaves_a_trace = context
-    is_write = do == "propose" and move.event.number < FIRST_WRITES
+    is_write = do == "propose" and library_input.event.number < FIRST_WRITES
     appends = any(view.node.server.log.last_index > before.server.log.last_index for view in views)
     members = before.server.log.configuration_at(before.server.log.last_index)
     ends_joint = appends and members is not None and members.outgoing is not None
@@ -442,13 +460,13 @@ def label_of(
         applied += [AppliedAt(index, Committed(entry, term)) for index, entry in new]
     answers = [answer for step in steps for answer in step.answers]
     return ActionLabel(
-        command=command(move.event.number) if is_write else None,
-        read=move.event.number if do == "read" else None,
+        command=command(library_input.event.number) if is_write else None,
+        read=library_input.event.number if do == "read" else None,
         writes=int((is_write or forwarded == "propose") and appends),
         forwards=int(do == "propose" and not appends and leaves_a_trace),
         read_rounds=int(is_leader(before) and "read" in (do, forwarded)),
         heartbeats=int(do == "heartbeat" and not ends_joint),
-        crashes=int(do == "crash" and move.event.crash_after is None),
+        crashes=int(do == "crash" and library_input.event.crash_after is None),
         compactions=int(do == "compact"),
         transfers=int(do == "transfer"),
         quorum_timeouts=int(do == "check_quorum"),

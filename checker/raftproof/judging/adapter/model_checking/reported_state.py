@@ -11,18 +11,18 @@ from raftproof.oracle.steps import InstallSnapshot, LogChange, TracedEntry, Trac
 
 
 class ReportedView(NamedTuple):
-    """A server as its steps have reported it: `log` in their words, `node` in those of our model."""
+    """The visible state of a server: its `log` in the trace format, and its whole state as a `node` of our model."""
 
     log: tuple[TracedEntry, ...]
     node: ModelNode
 
 
 class Viewer:
-    """Computes the views of a cluster's servers.
+    """Tracks the visible state of each server, by applying reported steps to a `ReportedView`.
 
     Args:
         names: The name of each pid.
-        voters: The number of first voters.
+        voters: The number of initial voters.
         reports_applied: Whether the steps report the state machine. Otherwise the committed entries count as applied.
         first_term: The library's term before its first election.
     """
@@ -59,7 +59,7 @@ class Viewer:
         return ReportedView(log, ModelNode(server, core.durable(server), applied=machine))
 
     def model_term(self, term: int) -> int:
-        """Return a term of the library as the model and its bounds count it: the first election is for term 1."""
+        """Convert a library's term to the model's numbering, in which the first election is for term 1."""
         return max(0, term - self._first_term)
 
     def pid(self, name: str) -> int:

@@ -36,8 +36,11 @@ from raftspec import properties
 
 Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash", "unsupported"]
 
-MAX_HIDDEN_STEPS = 2
-"""For each server, if its hidden steps never end: enough to send a numbered request again, and once more."""
+MAX_HASH_ONLY_STEPS = 2
+"""How many steps that change only its hash a server may take, if they would otherwise never end.
+
+Two are enough to resend a numbered request twice.
+"""
 
 
 @dataclass(frozen=True)
@@ -48,13 +51,13 @@ class ExplorationSummary:
         ending: Only "complete" says that all safety properties are true in every behaviour within the bounds.
         reason: Why it is not complete.
         explanation: For an unsound hash, the input sequences that show it, as lines of text.
-        states: The states of the cluster, in the last search.
+        states: The number of cluster states that the last search visited.
         abstract: Whether those are abstract states; see `Result.is_abstract`.
         library_states: The distinct hashes of single servers.
         library_steps: The distinct steps that the library has executed for the search.
-        audited_steps: The steps that it has executed again after other inputs, with the same results.
-        growing_fields: If not None, each server took at most `MAX_HIDDEN_STEPS` hidden steps, because these fields
-            grow without end. They are only named if the adapter shows dumps.
+        audited_steps: The steps that the hash audit has repeated and confirmed.
+        growing_fields: If not None, each server took at most `MAX_HASH_ONLY_STEPS` steps that change only its hash,
+            because these fields grow without end. They are only named if the adapter shows dumps.
         multiplying_fields: After a limit: the fields in which servers that report the same state differ most often.
         deviations: The guards that are false in some step of the library. That step need not be reachable.
     """
@@ -75,16 +78,19 @@ class ExplorationSummary:
 
 
 class LibraryExploration:
-    """Explores a library within bounds. After an unsafe deviation, it allows this guard and searches again.
+    """Explores all behaviours of a library within bounds.
+
+    When the search finds an unsafe deviation, it records the deviation and starts again with that deviation allowed, to
+    see whether a violation follows.
 
     Args:
-        known_guards: The false guards that need no counterexample.
-        must_reach: The reachability properties without which it is vacuous; by default, all.
+        known_guards: The deviations that are allowed or already reported, and so do not stop the search.
+        must_reach: The situations that must occur, or else the result is vacuous. By default, all must occur.
         max_steps: The most distinct steps that the library may execute. The audit then only repeats as many.
         deadline: The `time.time()` at which the exploration ends, even within its audit.
 
     Attributes:
-        runs: The counterexamples, as a whole cluster has repeated them. Also valid after an error.
+        runs: The replays of the counterexamples found so far. They remain available after an error.
     """
 
     def __init__(
@@ -103,9 +109,9 @@ class LibraryExploration:
         self._allowed = GUARDS.keys() & set(known_guards)
         self._max_steps = max_steps
         self._properties = [
-            each
-            for each in library_properties(bounds)
-            if each.kind is not PropertyKind.SOMETIMES or must_reach is None or each.name in must_reach
+            checked
+            for checked in library_properties(bounds)
+            if checked.kind is not PropertyKind.SOMETIMES or must_reach is None or checked.name in must_reach
         ]
         options = ClusterOptions(bounds.pre_vote, bounds.batch)
         self._setup = ClusterSetup(options=options, network=bounds.network).resized(bounds.servers, bounds.spares)
@@ -117,7 +123,7 @@ class LibraryExploration:
         self._begin()
 
     def _begin(self) -> None:
-        """Forget all states. That is necessary after a replay: "begin" makes the ids of messages invalid."""
+        """Start afresh with an empty cache. This is necessary after a replay, which invalidates the message ids."""
         self._library = Library(self._adapter, begin_run(self._adapter, self._setup), self._setup.servers)
         self._library.on_new_state = partial(replay_new_state, self._library)
         self._library.max_calls = self._max_steps
@@ -125,11 +131,14 @@ class LibraryExploration:
         self._steps = self._new_steps()
 
     def _new_steps(self) -> LibrarySteps:
-        max_hidden_steps = None if self._growing_fields is None else MAX_HIDDEN_STEPS
-        return LibrarySteps(self._library, self._bounds, self._allowed, max_hidden_steps, self._remembers_past)
+        max_hash_only_steps = None if self._growing_fields is None else MAX_HASH_ONLY_STEPS
+        return LibrarySteps(self._library, self._bounds, self._allowed, max_hash_only_steps, self._remembers_past)
 
     def explore(self, name: str = "", **options: Any) -> ExplorationSummary:
-        """`options` are those of `raftproof.check`. Raises AdapterError, NoResponseError and KeyboardInterrupt."""
+        """Run the exploration and return its summary. `options` are passed to `raftproof.check`.
+
+        Raises AdapterError, NoResponseError and KeyboardInterrupt.
+        """
         summary = ExplorationSummary(name, self._bounds)
         try:
             summary = self._search_to_the_end(summary, options)
@@ -188,21 +197,25 @@ class LibraryExploration:
             return replace(summary, ending="limit", reason=reason, multiplying_fields=multiplying_fields(self._library))
         summary = replace(summary, audited_steps=audit(self._library, 0 if self._max_steps else MIN_AUDITED))
         if result.verdict == "vacuous":
-            missing = ", ".join(f'"{each.name}"' for each in result.properties if each.verdict == "missing")
+            missing = ", ".join(f'"{checked.name}"' for checked in result.properties if checked.verdict == "missing")
             return replace(summary, ending="vacuous", reason=f"never reached: {missing or 'any other state'}")
         return summary
 
     # Counterexamples
 
     def _lose_committed_entry(self, schedule: Schedule) -> FinishedRun | None:
-        """Cut off the holders of an entry that was committed too early. A replay notices only the actual loss."""
+        """Extend a schedule until a prematurely committed entry is really lost, by isolating the servers that store it.
+
+        The search notices that the entry could be lost, but a replay notices only an actual loss. Returns None if no
+        violation results.
+        """
         cluster = replay(self._adapter, schedule).cluster
         with suppress(*END_OF_RUN):
             cut_off_committed_entries(cluster)
         return FinishedRun(cluster) if cluster.violation else None
 
     def _follow(self, found: Counterexample) -> str:
-        """Repeat a counterexample as a whole cluster. Return why the exploration ends here; "" if it can go on."""
+        """Confirm a counterexample by replaying it. Return the reason to end the exploration, or "" to search again."""
         transitions = transitions_of(found)
         inputs = list(library_inputs(self._steps, transitions))
         for pid, start in enumerate(found.states[0].processes):  # it must not rest on a wrong hash
@@ -221,7 +234,7 @@ class LibraryExploration:
             self.runs.append(run)
             # No replay can show or shrink this violation. So look for its effects, too.
             self._model_violation = found.violated
-            self._properties = [each for each in self._properties if each.name != found.violated]
+            self._properties = [checked for checked in self._properties if checked.name != found.violated]
             self._begin()
             return ""
         if cluster.violation is None and found.error and unsafe <= self._allowed and not self._remembers_past:
@@ -246,7 +259,7 @@ class LibraryExploration:
 
 
 def ends_alike(cluster: AdapterCluster, found: Counterexample, viewer: Viewer) -> bool:
-    """Return whether each server of a cluster has the term, the commit index and the log of the last state."""
+    """Return whether a replay ended with the same terms, commit indexes and logs as the counterexample did."""
     ends: Any = found.states[-1].processes
     for name, server in zip(cluster.servers, (node_of(end).server for end in ends), strict=True):
         state = cluster.states[name]

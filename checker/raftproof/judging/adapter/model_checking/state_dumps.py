@@ -15,7 +15,10 @@ TOP = "at the top"
 
 
 def multiplying_fields(library: Library) -> tuple[str, ...]:
-    """Return the fields in which states with the same view differ most often. They make a search large."""
+    """Name the internal fields that inflate the state space the most, so that a report can point them out.
+
+    These are the fields that most often differ between states that look the same from outside.
+    """
     latest: dict[ReportedView, LibraryState] = {}
     pairs = []
     for state in library.states.values():

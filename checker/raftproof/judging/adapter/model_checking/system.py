@@ -40,13 +40,16 @@ from raftproof.oracle import steps as msg
 from raftspec import properties
 
 MAX_SYMMETRIC_SERVERS = 4
-"""Up to this number, the engines verify each step under all permutations. A library gets no benefit of the doubt."""
+"""The largest cluster for which symmetry reduction is used.
+
+A library cannot be assumed to be symmetric, and only up to this size do the engines verify all permutations.
+"""
 
 node_of: Callable[[LibraryNode], ModelNode] = attrgetter("state.view.node")
 
 
 class LibraryProcess:
-    """The servers of one kind: initial members, or spares."""
+    """Presents `LibrarySteps` as a model process. The initial members share one instance, and the spares another."""
 
     def __init__(self, steps: LibrarySteps) -> None:
         self._steps = steps
@@ -77,7 +80,7 @@ def library_system(steps: LibrarySteps) -> System:
 
 
 class LibraryConstraint(BoundsConstraint):
-    """The constraint of our own Raft. Each step brings its label as its output."""
+    """Keeps a library's behaviours within the bounds, using the label that each step carries as its output."""
 
     def __init__(self, steps: LibrarySteps) -> None:
         super().__init__(steps.bounds)
@@ -87,10 +90,15 @@ class LibraryConstraint(BoundsConstraint):
         return step.outputs[0] if step.outputs else None  # type: ignore[return-value]
 
     def forbids(self, history: HistoryVariables, pid: int, before: Any, input: Any) -> bool:
-        """Of a step that fails, only the input is known. A message may always arrive."""
+        """Return whether the bounds exclude an input at which the library failed, so that the failure does not count.
+
+        A failed step has no label, so the decision rests on the input alone. Deliveries are never excluded.
+        """
         if isinstance(input, Deliver):
             return False
-        label = label_of(self._steps.move_of(before, input), (), [before.state.view], StepContext(leaves_a_trace=False))
+        label = label_of(
+            self._steps.library_input_of(before, input), (), [before.state.view], StepContext(leaves_a_trace=False)
+        )
         label = replace(label, writes=int(label.command is not None))
         log = before.state.view.node.server.log
         members = log.configuration_at(log.last_index)
@@ -100,10 +108,10 @@ class LibraryConstraint(BoundsConstraint):
 
 
 class Renaming:
-    """Permutes the servers in the values of a library's model.
+    """Renames the servers in a library's states and messages, for symmetry reduction.
 
-    The library's states and messages are opaque. But the permuted value is the result of the permuted step that has
-    made it. If the library treats its servers differently, the engines' probes detect it, or the comparison here does.
+    These values are opaque, so they cannot be edited. Instead, the steps that produced a value are executed again with
+    renamed servers. If the library treats its servers differently, this class or the engine raises AsymmetryError.
     """
 
     def __init__(self, steps: LibrarySteps) -> None:
@@ -139,7 +147,7 @@ class Renaming:
 
     def _compute_message(self, message: LibraryMessage, permutation: Permutation) -> Any:
         receiver = permutation[self._names.index(message.shown.to)]
-        sent = [each for to, each in self._again(message.parent, permutation).sends if to == receiver]
+        sent = [renamed for to, renamed in self._again(message.parent, permutation).sends if to == receiver]
         if message.position >= len(sent):
             raise AsymmetryError(f"{message} is not sent when the servers are renamed")
         return sent[message.position]
@@ -167,7 +175,7 @@ OF_THE_CLUSTER = (
     properties.LINEARIZABLE_READS,
 )
 
-SHARED_WITNESSES = ("A leader is elected", "Leaders of two terms", "A linearizable read is answered")
+SHARED_REACHABILITY = ("A leader is elected", "Leaders of two terms", "A linearizable read is answered")
 
 NEEDED_EVERYWHERE = (
     "A leader is elected",
@@ -178,25 +186,25 @@ NEEDED_EVERYWHERE = (
     "A change is committed",
     "A log is compacted",
 )
-"""The witnesses that every exploration of the suite must reach, if its bounds have such events."""
+"""The situations that every built-in exploration must reach, as far as its bounds allow them."""
 
 
 def library_properties(bounds: Bounds) -> list[Property]:
-    """Return the properties of the whole cluster, and the witnesses that every correct library can reach."""
-    names = [*(each.name for each in OF_THE_CLUSTER), *SHARED_WITNESSES]
+    """Return the cluster-wide safety properties, and the reachability properties that any correct library satisfies."""
+    names = [*(checked.name for checked in OF_THE_CLUSTER), *SHARED_REACHABILITY]
     shared = {checked.name: checked for checked in raft_properties(bounds) if checked.name in names}
     durability = acknowledged_writes_are_never_lost(bounds)
     shared[durability.name] = durability
-    return [*map(of_library, shared.values()), *witnesses(bounds)]
+    return [*map(of_library, shared.values()), *reachability_properties(bounds)]
 
 
 def of_library(checked: Property) -> Property:
-    """Return a property of our nodes as one of a library's."""
+    """Adapt a property of our own Raft model so that it can be evaluated on a library's states."""
     view = checked.view or (lambda node: node)
     return with_fields(checked, view=lambda node: view(node_of(node)))
 
 
-def witnesses(bounds: Bounds) -> Iterator[Property]:
+def reachability_properties(bounds: Bounds) -> Iterator[Property]:
     def of_history(name: str, view: Callable[[HistoryVariables], Any]) -> Property:
         return sometimes(name, lambda _, seen: seen, "cluster", view=nothing, ghost_view=lambda past: bool(view(past)))
 

@@ -1,8 +1,12 @@
-"""Turns an adapter's failed runs into reproductions, which `raftproof.judging.findings` merges into a list of findings.
+"""Turn a failed run into a reproduction: a short schedule that shows the bug, with its cause, ready to be saved.
 
-- `reproductions`: shrinks a failing schedule, replays it, and describes it. `saved` defines the file format.
-- `causes`: the deviations from the specification that lead to a violation.
-- `patterns`: what identifies a finding: its symptom, its cause and its `ingredients`.
-- `baseline`: the file of findings that the library's maintainers have reviewed. `known` compares a library with it.
-- `earlier`: the files of the findings that earlier runs have saved.
+Read `reproduction` first: it shrinks a failing schedule, replays it, and describes the result.
+
+- `root_causes` traces a safety violation back to deviations from the specification. `apply_and_read_causes` adds the
+  mistakes that the specification does not cover.
+- `fault_patterns` decides whether two runs show the same bug, by their symptoms, causes and `ingredients`.
+- `numbered_steps` lists the steps of a run as reports show them.
+- `saved_schedules` defines the file format, and `save_folder` finds the files that earlier runs have saved.
+
+`raftproof.judging.findings` then merges the reproductions into one finding per bug.
 """

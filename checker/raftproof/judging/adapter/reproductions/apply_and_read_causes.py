@@ -1,7 +1,7 @@
-"""Name the causes that no guard covers: mistakes in applying entries and in choosing a read index.
+"""Explain violations that come from applying entries or serving reads wrongly, which no guard would detect.
 
-These mistakes are looked for only after a violation, so they never decide a verdict. Each reason continues the sentence
-"In step 7, server 2 ...".
+These mistakes are looked for only after a violation, so they never decide a verdict. Each reason is worded to continue
+the sentence "In step 7, server 2 ...".
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ from raftproof.judging.trace.guards import UNCONFIRMED_READ
 from raftproof.oracle.steps import InstallSnapshot, LogChange, Other, ReadAnswer
 
 UNGUARDED = "Unguarded"
-"""The requirement of these causes, in place of an action of the specification."""
+"""The placeholder for `Violation.requirement` in these causes, which belong to no action of the specification."""
 
 
 def blame(step: NumberedStep, name: str, reason: str) -> list[DeviatingStep]:
@@ -30,7 +30,7 @@ def applied_after(step: NumberedStep, before: int) -> int:
 
 
 def find_apply_mistake(steps: Sequence[NumberedStep]) -> list[DeviatingStep]:
-    """Return the mistake of a last step whose state machine does not get the next committed entries of its own log."""
+    """Check whether the last step skips, repeats or otherwise misapplies entries, and return that as a cause."""
     last = steps[-1]
     if last.reported is None or (applied := last.reported.applied) is None:
         return []
@@ -47,7 +47,11 @@ def find_apply_mistake(steps: Sequence[NumberedStep]) -> list[DeviatingStep]:
 
 
 def find_wrong_entry(step: NumberedStep, applied: LogChange) -> list[DeviatingStep]:
-    """Kits number the applied entries in their order, so a skipped or repeated entry shows only in the content."""
+    """Compare the applied entries with the server's committed log, and return the first mismatch as a cause.
+
+    Comparing indexes would not be enough: kits number the applied entries consecutively, even if the library skips or
+    repeats one.
+    """
     for index, entry in enumerate(applied.entries, applied.keep + 1):
         places = [place for place, logged in enumerate(step.log, 1) if logged == entry]
         if index in places and index <= step.after.commit:
@@ -63,7 +67,7 @@ def find_wrong_entry(step: NumberedStep, applied: LogChange) -> list[DeviatingSt
 
 
 class StaleRead(NamedTuple):
-    """A stale answer, the number of the step in which its read began, and the number of entries that it should have."""
+    """A read that returned outdated data. It began in step `began`, and should have seen `needed` entries."""
 
     answer: ReadAnswer
     began: int
@@ -71,7 +75,10 @@ class StaleRead(NamedTuple):
 
 
 def find_stale_read(steps: Sequence[NumberedStep]) -> StaleRead | None:
-    """Return the oldest read that the last step answers without an entry that was applied before the read began."""
+    """Return the oldest stale read that the last step answers, or None.
+
+    A read is stale if it misses an entry that some server had applied before the read began.
+    """
     last = steps[-1]
     answers = {answer.read: answer for answer in last.reported.answers} if last.reported else {}
     most_applied = 0
@@ -84,7 +91,10 @@ def find_stale_read(steps: Sequence[NumberedStep]) -> StaleRead | None:
 
 
 def find_serving_step(steps: Sequence[NumberedStep], read: StaleRead) -> NumberedStep | None:
-    """Return the last step in which a leader can have released a read: as the reader, or by a reply to the reader."""
+    """Return the step in which a leader most likely approved a read, or None if there is no such step.
+
+    Either the server that got the read was the leader itself, or a leader replied to its forwarded request.
+    """
     since = [step for step in steps if step.number >= read.began]
     sent_by_leader = {sent.id: step for step in since if step.after.role == "leader" for sent in step.sends}
     for step in reversed([step for step in since if step.server == steps[-1].server]):
@@ -96,7 +106,10 @@ def find_serving_step(steps: Sequence[NumberedStep], read: StaleRead) -> Numbere
 
 
 def blame_replaced_leader(serving: NumberedStep, read: StaleRead, last: NumberedStep) -> list[DeviatingStep]:
-    """Return the missing confirmation that the guard overlooks if the reader has since talked to the new leader."""
+    """Blame a stale read on a deposed leader that served it without confirming its leadership.
+
+    The guard for unconfirmed reads misses this case if the reading server has since talked to the new leader.
+    """
     reason = (
         f"answers read {read.answer.read}, for which no quorum can have confirmed the leader of term "
         f"{serving.after.term}, because a later leader had committed an entry before the read began"
@@ -105,7 +118,7 @@ def blame_replaced_leader(serving: NumberedStep, read: StaleRead, last: Numbered
 
 
 def find_early_read(serving: NumberedStep, read: StaleRead, last: NumberedStep) -> list[DeviatingStep]:
-    """Return the mistake of answering by the commit index of a leader that has committed nothing in its term."""
+    """Check whether a new leader served a read before committing an entry of its term, and return that as a cause."""
     state = serving.after
     has_own_commit = any(entry.term == state.term for entry in serving.log[: state.commit])
     if has_own_commit or read.answer.applied < state.commit:

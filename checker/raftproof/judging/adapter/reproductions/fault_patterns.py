@@ -1,4 +1,8 @@
-"""Decide whether two failed runs show the same bug, without shrinking them."""
+"""Decide whether two failed runs show the same bug.
+
+The runs are compared by what went wrong, why it went wrong, and which unusual events they contain. This is much cheaper
+than shrinking both runs.
+"""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -19,19 +23,20 @@ TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
 SAME_DUTY_WITHOUT_TICKS = {time_out.name: campaign_at_timeout.name}
 
 ANY_CAUSE = frozenset(["any"])
-"""A reviewer may give this cause to an entry of a baseline."""
+"""A wildcard: a baseline entry with `cause = ["any"]` matches every cause."""
 
 Signature = tuple[Symptom, frozenset[str]]
 
 
 class FaultPattern(NamedTuple):
-    """What identifies a finding.
+    """The features by which the same bug is recognized in different runs.
 
     Attributes:
-        symptom: What goes wrong, in any kind of step.
-        cause: For a safety violation, the guards on which it depends. For a stall, its obstacle and the broken promise
-            that explains it. For a deviation, or if nothing better is known, the kind of step in which it occurs.
-        needs: The ingredients of the run.
+        symptom: What goes wrong, such as the violated property.
+        cause: For a safety violation, the false guards that led to it. For a stall, what blocks the cluster, and any
+            promised duty whose neglect explains the stall. For a deviation, or if nothing better is known, the kind of
+            step in which it occurs.
+        needs: The unusual events and settings of the run, such as "a restart".
     """
 
     symptom: Symptom
@@ -43,13 +48,16 @@ class FaultPattern(NamedTuple):
         return self.symptom, self.cause
 
     def find_match(self, known: Iterable["FaultPattern"]) -> "FaultPattern | None":
-        """Return a known pattern with this symptom and cause, all of whose ingredients this one has too."""
+        """Return the first `known` pattern that describes this fault, or None.
+
+        A known pattern matches if it has the same symptom and cause, and this run contains everything that it `needs`.
+        """
         alike = (other for other in known if other.symptom == self.symptom and other.cause in (self.cause, ANY_CAUSE))
         return next((other for other in alike if other.needs <= self.needs), None)
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
-    """Return the pattern of a fault whose schedule consists of the first `length` events of a run."""
+    """Return the `FaultPattern` that identifies a fault, which the run shows after its first `length` events."""
     executed = run.cluster.executed[:length]
     down = run.stall.down if run.stall and not symptom.deviation else None
     needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed

@@ -1,6 +1,7 @@
-"""The *ingredients* of a run: whatever is unusual about its cluster and its events, such as a restart or an option.
+"""The *ingredients* of a run are its unusual events and settings, such as a restart, a snapshot or a library option.
 
-A shrunk schedule has only the ingredients that its fault needs. Baselines store their names.
+Shrinking removes the ingredients that a bug does not need, so the remaining ones help to tell bugs apart. Baselines
+store their names.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -30,7 +31,10 @@ SERVER_DOWN = "a server that stays down"
 
 
 def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[str] | None = None) -> frozenset[str]:
-    """Return the ingredients of some events, and of a recovery without the servers in `down`."""
+    """Return the names of all unusual events and settings in a run, such as "a restart".
+
+    `down` lists the servers that stay down during the liveness test.
+    """
     ingredients = {mode.title for name, mode in MODES.items() if getattr(setup.options, name)}
     ingredients.update(option_title(name) for name, _ in setup.options.library)
     sizes = {len(setup.members)}
@@ -86,7 +90,10 @@ def ingredients_of_delivery(executed: Executed) -> Iterator[str]:
 
 
 def without_ingredient(schedule: Schedule, run: Sequence[Executed], ingredient: str) -> Schedule | None:
-    """Return a schedule without an ingredient of its run, or None if the ingredient cannot simply be omitted."""
+    """Remove one kind of unusual event or setting from a schedule, such as all restarts.
+
+    `run` contains the results of executing the schedule. Returns None if there is nothing that can be removed.
+    """
     options = schedule.setup.options
     modes = {name: False for name, mode in MODES.items() if mode.title == ingredient}
     library = tuple(option for option in options.library if option_title(option[0]) != ingredient)

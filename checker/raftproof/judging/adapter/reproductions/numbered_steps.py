@@ -1,8 +1,8 @@
-"""The *steps* of a run: its steps as all reports number them.
+"""Number the steps of a run, so that all reports refer to a step by the same number.
 
-Each step that the adapter has reported is a step of the steps, except the first start of each server. So is each
-request without a reported step, such as a crash, because a reader must see it. Only idle ticks are omitted, and the
-idle heartbeat intervals of a recovery.
+Every step that the adapter reports gets a number, except the first start of each server. A request for which the
+adapter reports no step, such as a crash, also gets a number, because a reader must see it. Ticks without an effect are
+omitted, and so are heartbeats without an effect during the liveness test.
 """
 
 from collections import Counter
@@ -19,7 +19,7 @@ Log = tuple[TracedEntry, ...]
 
 
 class NumberedStep(NamedTuple):
-    """A step of a steps.
+    """One step of a run as reports show it, with the server's state and log before and after the step.
 
     Attributes:
         number: Its number, from 1. The first starts of the servers have the number 0.
@@ -73,7 +73,7 @@ def logs_after(steps: Iterable[TraceStep]) -> Iterator[Log]:
 
 
 def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = None) -> list[NumberedStep]:
-    """Return the steps of the first requests of a run. It begins with the steps that have the number 0."""
+    """Return the numbered steps of a run's first `requests` requests. The servers' first starts are all step 0."""
     steps: list[NumberedStep] = []
     reported = enumerate(zip(cluster.steps, logs_after(cluster.steps), strict=True))
     states: dict[str, TraceState] = {}
@@ -110,5 +110,5 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
 
 
 def steps_until(steps: Sequence[NumberedStep], request: int) -> int:
-    """Return the number of steps up to the end of a request."""
+    """Return how many steps have been taken when the request with the given number has been handled."""
     return max(step.number for step in steps if step.request <= request)

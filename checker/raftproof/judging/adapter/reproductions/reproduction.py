@@ -41,11 +41,11 @@ class Reproduction:
     Attributes:
         violation: The violated property; for a deviation, the false guard.
         causes: The deviations that a safety violation depends on, or the neglected duty that explains a stall.
-            For all faults but safety violations, also the earlier deviations that are only suspects.
-        needs: The ingredients of the schedule, such as "a restart".
-        saved: The schedule and its steps. For a stall, the steps include the recovery.
+            Unless the fault is a safety violation, this also includes earlier deviations that may be unrelated.
+        needs: The unusual events and settings of the schedule, such as "a restart".
+        saved: The schedule and its steps. For a stall, the steps include the liveness test.
         pattern: What identifies the fault.
-        found_by: The part of the suite.
+        found_by: The part of the suite that found the fault.
         original_length: The number of events before shrinking; None if it was not shrunk.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
         turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
@@ -81,7 +81,7 @@ class Reproduction:
 
     @property
     def title(self) -> str:
-        """The symptom in a few words. That of a failure names its line."""
+        """A short title for the report. If the library or the adapter crashed, the title names the source line."""
         if not self.traceback:
             return Finding(self).title
         innermost = self.traceback[-1]
@@ -101,7 +101,7 @@ class Reproduction:
 
 
 class ObservedFault(NamedTuple):
-    """A symptom that a run shows after `length` events. It is far cheaper to make than a `Reproduction`."""
+    """A fault that a run shows after `length` events, before the costly work of making it a `Reproduction`."""
 
     run: FinishedRun
     symptom: Symptom
@@ -112,7 +112,7 @@ class ObservedFault(NamedTuple):
         return reproduction_of(self.run, self.symptom, found_by)
 
     def schedules_without(self, ingredients: Collection[str]) -> list[Schedule]:
-        """Return the schedules that test whether the fault really needs each of some ingredients."""
+        """Return copies of the schedule that each omit one of `ingredients`, to test whether the fault needs it."""
         cluster, schedule = self.run.cluster, self.run.schedule
         if self.symptom.deviation:  # a later step of the same kind may deviate for another reason
             end = max(end for symptom, end in deviation_symptoms(cluster) if symptom == self.symptom)
@@ -122,7 +122,7 @@ class ObservedFault(NamedTuple):
 
 
 def faults_in(run: FinishedRun) -> Iterator[ObservedFault]:
-    """Yield the violation that ends a run, and its first deviation of each kind."""
+    """Yield the faults of a run: the violation that ended it, if any, and the first deviation of each kind."""
     lengths = {ending: len(run.schedule.events)} if (ending := violation_symptom(run)) else {}
     for symptom, length in deviation_symptoms(run.cluster):
         lengths.setdefault(symptom, length)
@@ -157,7 +157,7 @@ def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]
 
 
 def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
-    """Return the schedule of a run up to a symptom; None if it has none such."""
+    """Return the run's schedule up to the event that shows `symptom`, or None if the run does not show it."""
     if symptom.kind != "deviation":
         return run.schedule if violation_symptom(run) == symptom else None
     end = next((end for found, end in deviation_symptoms(run.cluster) if found == symptom), None)
@@ -172,11 +172,13 @@ def shrunk_reproduction(
     known: Collection[FaultPattern] = (),
     keeps_pattern: bool = False,
 ) -> Reproduction:
-    """Shrink the schedule of a reproduction, and repeat the result with all checks.
+    """Shrink the schedule of a reproduction, and confirm the result by replaying it with all checks.
 
-    A shorter schedule often shows a more frequent bug with the same symptom. So if the original schedule matches no
-    `known` pattern, then neither does the result. With `keeps_pattern`, and for each stall, the original also matches
-    the result: the cause is the same, and no ingredient is added.
+    Shrinking can slip from a rare bug to a more frequent bug with the same symptom. Two arguments prevent that:
+
+    - The result never matches a pattern in `known`, unless the original schedule already did.
+    - With `keeps_pattern`, the result has the same cause as the original, and no new kind of unusual event. Stalls are
+      always shrunk in this way.
     """
     if found.symptom.requirement == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
@@ -188,7 +190,7 @@ def shrunk_reproduction(
     original = found.saved.schedule
     with suppress(*END_OF_RUN):
         shrunk(attempts.without_needless_ingredients(original), attempts)
-        # The attempts had short recoveries, in which a library may only be slow. So an earlier one may have to do.
+        # The attempts used short liveness tests, which a slow library may fail, so confirm the result with a full one.
         for schedule in attempts.fallbacks(original):
             repeated = replay(adapter, schedule)
             if attempts.schedule_with_fault(repeated):
@@ -201,7 +203,10 @@ def shrunk_reproduction(
 
 @dataclass
 class ShrinkAttempts:
-    """Replays the candidates of a shrinker. They are compared with the specification only if their guards matter."""
+    """The shrinker's test function: replays a candidate schedule to see whether it still shows the fault.
+
+    To save time, steps are checked against the specification only if that is needed to recognize the fault.
+    """
 
     adapter: Adapter
     found: Reproduction
@@ -238,7 +243,7 @@ class ShrinkAttempts:
         return self.requests >= self.max_requests or self.must_stop()
 
     def schedule_with_fault(self, run: FinishedRun) -> Schedule | None:
-        """Return the schedule of a run up to the fault that is being shrunk; None if it shows none, or another bug."""
+        """Return the run's schedule up to the fault being shrunk, or None if the run does not show the same bug."""
         showing = schedule_showing(run, self.found.symptom)
         if showing and (self.avoided or self.keeps_pattern):
             pattern = pattern_of(run, self.found.symptom, len(showing.events))
@@ -249,7 +254,10 @@ class ShrinkAttempts:
         return showing
 
     def without_needless_ingredients(self, schedule: Schedule) -> Schedule:
-        """Leave out time and whole ingredients. These few attempts do most for recognizing the fault in other runs."""
+        """Simplify a schedule coarsely: try to remove all ticks, and then each kind of unusual event or setting.
+
+        This comes first because it takes few replays, and tells us what to look for to recognize the bug in other runs.
+        """
         self.executed = replay(self.adapter, schedule._replace(down=None), "nothing").cluster.executed
         with suppress(LimitReachedError):
             if schedule.setup.options.ticks or any(event.do == "tick" for event in schedule.events):
@@ -260,7 +268,7 @@ class ShrinkAttempts:
         return schedule
 
     def fallbacks(self, original: Schedule) -> list[Schedule]:
-        """Return the simplest schedule that has shown the fault, a few of those before it, and the original."""
+        """Return the schedules to confirm with a full replay: the simplest, a few others, and the original."""
         simplest_first = sorted(self.successes, key=complexity)
         return list(dict.fromkeys([*simplest_first[:: 1 + len(simplest_first) // FALLBACKS], original]))
 
@@ -290,7 +298,10 @@ def find_turning_point(run: FinishedRun) -> int | None:
 def reproduction_of(
     run: FinishedRun, symptom: Symptom, found_by: str, turning_request: int | None = None
 ) -> Reproduction:
-    """Describe a run up to a symptom. `turning_request` is the result of `find_turning_point`."""
+    """Build the `Reproduction` of a symptom that a run shows, without shrinking the run.
+
+    For a stall, `turning_request` is the request that triggers it, as `find_turning_point` returns it.
+    """
     cluster = run.cluster
     if symptom.kind == "deviation":
         run = FinishedRun(cluster)
@@ -299,9 +310,13 @@ def reproduction_of(
         end = run.stall.loop.stop if run.stall else len(cluster.executed)
     steps = number_steps(cluster, end, run.stall)
     if symptom.kind == "deviation":  # the request may have further steps
-        last = next(step for step in reversed(steps) if symptom.requirement in (each.guard for each in step.deviations))
+        last = next(
+            step
+            for step in reversed(steps)
+            if symptom.requirement in (deviation.guard for deviation in step.deviations)
+        )
         steps = steps[: steps.index(last) + 1]
-        violation = next(each.first for each in last.deviations if each.guard == symptom.requirement)
+        violation = next(deviation.first for deviation in last.deviations if deviation.guard == symptom.requirement)
     else:
         assert cluster.violation is not None
         violation = cluster.violation
@@ -332,7 +347,7 @@ def reproduction_of(
 
 
 def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
-    """Return the first step with each deviation that may explain a fault other than a safety violation."""
+    """Return the deviations that may explain a stall, a panic or another deviation, with one step for each guard."""
     neglect = stall.cause if stall else None
 
     def is_suspect(step: NumberedStep, deviation: Deviation) -> bool:
@@ -358,7 +373,11 @@ def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | 
 
 
 def marks_in(steps: Sequence[NumberedStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
-    """Mark the causes, the false guards of a violating step, and the first step with each other unsafe deviation."""
+    """Return the annotations that a report shows beside faulty steps, by step number.
+
+    The causes of the fault are annotated, and so is every false guard in a step that violates safety. Any other unsafe
+    deviation is annotated only where it first occurs.
+    """
     marks: dict[int, list[Mark]] = defaultdict(list)
     caused_by = {cause.deviation.guard for cause in causes}
     marked: set[str] = set()

@@ -1,9 +1,9 @@
 """Find the cause of a safety violation: the unsafe deviations that the violation depends on.
 
-The proof says that an unsafe deviation precedes each safety violation. But a library with several bugs shows all of
-them in most runs. So the search begins with the facts that contradict each other, such as two elections, or a commit
-and the election of a leader without that entry. It follows the safety argument (section 5.4.3) backwards from these
-facts, and stops at the first deviations that explain them. A deviation that it does not reach is no cause.
+The proof guarantees that an unsafe deviation precedes each safety violation. But if a library has several bugs, most
+runs also contain unrelated deviations, which must not be blamed. So the search starts from the facts that contradict
+each other, such as two elections in one term. It follows the safety argument (section 5.4.3) backwards from these
+facts, and stops at the first deviations that explain them.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -27,10 +27,10 @@ Causes = list[DeviatingStep]
 GuardFilter = Callable[[Deviation], bool]
 
 UNELECTED = ("lead-without-a-quorum", "count-votes-nobody-gave", "lead-before-the-write", "lead-on-after-restart")
-"""The guards by which a server leads a term to which it has no right."""
+"""The deviations that let a server lead without having been properly elected."""
 
 UNFIT_CANDIDATE = ("no-up-to-date-check", "show-another-log")
-"""The guards by which a server gets a vote although its log is behind."""
+"""The deviations that let a candidate get a vote although its log is behind."""
 
 
 def is_about_votes(deviation: Deviation) -> bool:
@@ -71,9 +71,9 @@ def unsafe_in(steps: Iterable[NumberedStep | None], is_relevant: GuardFilter) ->
 
 
 def causes_of(requirement: str, steps: Sequence[NumberedStep], can: Collection[str] = ()) -> tuple[DeviatingStep, ...]:
-    """Return the causes of the violation in the last step of a steps, in the order of their steps.
+    """Return the deviations that caused the last of `steps` to violate `requirement`, in the order of their steps.
 
-    `can` has the capabilities of the adapter.
+    `can` contains the capabilities of the adapter.
     """
     search = CauseSearch(steps, "lease_free_reads" in can)
     explain = EXPLANATIONS.get(requirement, CauseSearch.of_one_step)
@@ -86,14 +86,18 @@ def causes_of(requirement: str, steps: Sequence[NumberedStep], can: Collection[s
 
 
 def led_term(step: NumberedStep) -> int | None:
-    """Return the term in which a server acts as a leader in a step."""
+    """Return the term in which the step's server acts as leader, or None if it does not act as one."""
     if step.after.role == "leader":
         return step.after.term
     return next((message.term for message in step.sends if type(message) in FROM_LEADER), None)
 
 
 class CauseSearch:
-    """Searches a steps. Each method whose name begins with `of_` yields possible causes, the most direct ones first."""
+    """Searches a run backwards for the deviations that explain the violation in its last step.
+
+    Each `of_...` method handles one kind of violation. It yields lists of possible causes, the most direct ones first,
+    and the caller takes the first list that is not empty.
+    """
 
     def __init__(self, steps: Sequence[NumberedStep], must_confirm_reads: bool) -> None:
         self._must_confirm_reads = must_confirm_reads
@@ -149,7 +153,7 @@ class CauseSearch:
         yield from self._of_lost_entries(lost, [last], self._election_behind(last))
 
     def of_deleted_entry(self) -> Iterator[Causes]:
-        """A server has lost an entry that it had committed or acknowledged, or acknowledges one that it lacks."""
+        """Explain why a server lost a committed or acknowledged entry, or acknowledged an entry that it lacks."""
         last = self._last
         yield unsafe_in([last], is_about_entries)
         yield unsafe_in([self._sender_of(last)], is_about_logs)
@@ -169,7 +173,7 @@ class CauseSearch:
         yield from self._of_logs([last, *(step for step in latest.values() if contradicts(step, last))])
 
     def of_stale_read(self) -> Iterator[Causes]:
-        """The read was served wrongly, or else the reader or the writer had no right to lead."""
+        """Explain a stale read: look for a mistake in serving it, then for an invalid election or commit."""
         assert self._last.reported is not None
         read = find_stale_read(self._steps)
         if read and (missed := self._first_commits.get(read.needed)):
@@ -181,7 +185,9 @@ class CauseSearch:
                     yield blame_replaced_leader(serving, read, self._last)
             elif serving.after.term > missed.after.term and not self._missing(serving, [read.needed]):
                 yield find_early_read(serving, read, self._last)
-        commit = self._first_commits.get(1 + min((each.applied for each in self._last.reported.answers), default=-1))
+        commit = self._first_commits.get(
+            1 + min((answer.applied for answer in self._last.reported.answers), default=-1)
+        )
         elections = filter(None, map(self._election_behind, filter(None, (self._last, commit))))
         yield [cause for election in elections for cause in self._unelected(election)]
         yield unsafe_in([commit], is_about_commits)
@@ -199,7 +205,7 @@ class CauseSearch:
     def _of_lost_entries(
         self, lost: Sequence[int], commits: Sequence[NumberedStep], election: NumberedStep | None
     ) -> Iterator[Causes]:
-        """Either a commit was premature, or the leader that lacks the entries should not have been elected."""
+        """Explain why a leader lacks committed entries: either the commit was premature, or the election was wrong."""
         commits = [*commits, *(self._first_commits[index] for index in lost)]
         votes = self._votes_for(election) if election else []
         holders = [vote for vote in votes if len(self._missing(vote, lost)) < len(lost) or not lost]
@@ -214,7 +220,10 @@ class CauseSearch:
         yield from self._of_logs([*commits, *votes, *filter(None, [election])])
 
     def _grounds_of(self, commit: NumberedStep) -> Causes:
-        """Return the deviations in what a commit rests on: acknowledgements, or the word of a leader."""
+        """Return the deviations that misled a server into advancing its commit index.
+
+        For a leader, look at the acknowledgements that it counted. For a follower, look at its leader's message.
+        """
         index = commit.before.commit + 1
         if commit.before.role != "leader" and commit.after.role != "leader":
             sender = self._sender_of(commit)
@@ -227,7 +236,11 @@ class CauseSearch:
         return counted + unsafe_in(acknowledgements, is_about_entries)
 
     def _of_logs(self, ends: Sequence[NumberedStep]) -> Iterator[Causes]:
-        """Yield the deviations in the steps that have written the logs of some servers, and in the leaders' steps."""
+        """Explain how the logs of some servers were corrupted. `ends` contains the last step to examine for each.
+
+        The suspects are the steps that wrote those logs, then the steps that sent the entries, then the senders'
+        elections.
+        """
         writes = [step for end in ends for step in self._history(end) if writes_log(step)]
         yield unsafe_in(writes, is_about_logs)
         yield unsafe_in(map(self._sender_of, writes), is_about_logs)
@@ -235,20 +248,24 @@ class CauseSearch:
         yield [cause for election in elections.values() for cause in self._unelected(election)]
 
     def _of_members(self, decisions: Sequence[NumberedStep]) -> Causes:
-        """Return the deviations by which elections or commits have used configurations with disjoint quorums."""
+        """Return the faulty membership changes that may explain why two quorums did not overlap.
+
+        `decisions` are the conflicting elections or commits. Deviations in the configurations that they used are
+        preferred.
+        """
         used = [state.configuration for step in decisions for state in (step.before, step.after)]
         sources = (step for step in self._steps if step.after.configuration in used)
         return unsafe_in(sources, is_about_members) or unsafe_in(self._steps, is_about_members)
 
     def _unelected(self, election: NumberedStep) -> Causes:
-        """Return the deviations by which a server leads without a right. One with a quorum of votes has the right."""
+        """Return the deviations that let this server act as leader without a valid election, if there are any."""
         own = [step for step in self._steps if (step.server, step.after.term) == (election.server, election.after.term)]
         if election.after.role != "leader":
             return unsafe_in([election], named(["append-entries-from-anyone"]))
         return unsafe_in(own, named(UNELECTED))
 
     def _forgotten_votes(self, server: str, term: int) -> Causes:
-        """Return the deviations in the steps in which a server has granted, changed or lost its vote in a term."""
+        """Return the deviations that may have let `server` vote twice in `term`, such as losing its vote in a crash."""
         own = [step for step in self._steps if step.server == server]
         changes = [
             step for step in own if step.before.vote != step.after.vote and term in (step.before.term, step.after.term)
@@ -263,18 +280,21 @@ class CauseSearch:
         return [step for step in self._steps if step.server == end.server and step.number <= end.number]
 
     def _sender_of(self, step: NumberedStep) -> NumberedStep | None:
-        """Return the step that has sent the message which a step receives."""
+        """Return the earlier step that sent the message received in `step`, or None if there is no such message."""
         return self._sent_in.get(step.executed.message.id) if step.received and step.executed.message else None
 
     def _election_behind(self, step: NumberedStep) -> NumberedStep | None:
-        """Return the election of the leader that acts in a step, or whose message the step handles."""
+        """Return the step in which the leader responsible for `step` was elected, or None if there is none.
+
+        If `step` handles a leader's message, that is the sender's election. Otherwise it is the server's own election.
+        """
         message = step.received
         if message is not None and type(message) in FROM_LEADER:
             return self._elections.get((message.sender, message.term))
         return self._elections.get((step.server, step.after.term))
 
     def _votes_for(self, election: NumberedStep) -> list[NumberedStep]:
-        """Return the steps in which other servers have granted the votes that a leader got before its election."""
+        """Return the steps in which other servers granted the votes that won this election."""
         received = (step for step in self._history(election) if step.received and is_vote(step.received))
         votes = (step for step in received if step.received and step.received.term == election.after.term)
         return list(filter(None, map(self._sender_of, votes)))
@@ -284,7 +304,7 @@ class CauseSearch:
         return next((step for step in own if step.before.commit < index <= step.after.commit), None)
 
     def _missing(self, step: NumberedStep, indexes: Iterable[int]) -> list[int]:
-        """Return those of some indexes at which a step's server lacks the entry that was committed first."""
+        """Return the `indexes` at which the server's log after `step` lacks the originally committed entry."""
         commits = self._first_commits
         return [at for at in indexes if at in commits and step.log[at - 1 : at] != commits[at].log[at - 1 : at]]
 
@@ -304,7 +324,7 @@ def writes_log(step: NumberedStep) -> bool:
 
 
 def contradicts(one: NumberedStep, other: NumberedStep) -> bool:
-    """Return whether two logs have an entry of the same term at some index, but differ up to there."""
+    """Return whether the logs after two steps violate Log Matching."""
     same = [at for at, (a, b) in enumerate(zip(one.log, other.log, strict=False), 1) if a.term == b.term]
     return bool(same) and one.log[: same[-1]] != other.log[: same[-1]]
 
@@ -321,4 +341,4 @@ EXPLANATIONS: dict[str, Callable[[CauseSearch], Iterator[Causes]]] = {
     properties.LINEARIZABLE_READS.name: CauseSearch.of_stale_read,
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name: CauseSearch.of_wrong_order,
 }
-"""By the violated property. Any other property is broken by a single step."""
+"""The search method for each violated property. All other properties use `CauseSearch.of_one_step`."""

@@ -1,4 +1,4 @@
-"""The findings that earlier runs have saved in a folder. A run replays them, so that a rare bug is never forgotten."""
+"""Find the schedules that earlier runs saved in a folder. The judge replays them, so that no rare bug is forgotten."""
 
 import re
 from hashlib import sha256
@@ -21,7 +21,7 @@ def read_earlier_findings(directory: Path) -> dict[Path, SavedSchedule]:
 
 
 def set_aside(path: Path) -> Path:
-    """Give a saved finding a name that no report overwrites, and return its new path. Raises UsageError."""
+    """Rename a saved finding so that the next report cannot overwrite it. Return the new path, or raise UsageError."""
     name = SCHEDULE_NAME.fullmatch(path.name)
     assert name is not None
     try:

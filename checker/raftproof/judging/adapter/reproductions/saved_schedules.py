@@ -42,12 +42,12 @@ class Mark(NamedTuple):
 
 
 class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A step of the steps of a schedule (see `raftproof.judging.adapter.reproductions.numbered_steps`).
+    """One numbered step of a saved schedule, with the texts that a report shows for it.
 
     Attributes:
         input: The server's input, in words.
         message_id: The delivered message, if the adapter has reported no step.
-        is_reported: Whether the step is the next one in the trace.
+        is_reported: Whether the adapter reported this step, so that the trace has a matching record.
         remark: The end of the step's sentence, for facts that the trace does not show.
     """
 
@@ -61,7 +61,11 @@ class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
 
 
 class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
-    """All that a replay needs. `servers` includes the spares. For a stall, a recovery without `down` follows."""
+    """The fields of a saved schedule that are needed to replay it.
+
+    `servers` includes those that join later (`spares`). If `down` is not None, a liveness test follows the events,
+    during which the servers in `down` stay down.
+    """
 
     servers: tuple[str, ...]
     spares: tuple[str, ...] = ()
@@ -80,7 +84,10 @@ class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
 
 
 class SavedSchedule(StoredSchedule, frozen=True):
-    """A schedule, the requirement that an adapter broke in it, and the trace."""
+    """The content of a schedule file: the events, the requirement that the library broke, and the resulting trace.
+
+    Some fields have another name in the file, so that the files of earlier versions stay readable.
+    """
 
     format: str
     requirement: str = msgspec.field(name="rule")
@@ -89,20 +96,23 @@ class SavedSchedule(StoredSchedule, frozen=True):
     header: TraceHeader
     trace: tuple[TraceStep, ...]
     requests: tuple[dict[str, Any], ...] = ()
-    """The input of this adapter, to repeat the trace without raftproof. A replay uses only the `events`."""
+    """The raw requests that the adapter received, to repeat the run without raftproof. A replay uses `events`."""
     is_repeated: bool = True
     """False if the same requests did not show the fault again."""
     numbered_steps: tuple[SavedStep, ...] | None = msgspec.field(default=None, name="story")
     failed: SavedStep | None = None
-    """In a file without a steps: the last request, if no step was reported for it."""
+    """Only in old files without `numbered_steps`: the last request, if the adapter reported no step for it."""
 
     liveness_test_start: int | None = msgspec.field(default=None, name="recovery_start")
     loop_start: int | None = None
-    """The numbers of steps before the recovery, and before those that repeat: in the steps, or else in the trace."""
+    """For a stall, how many steps precede the liveness test, and how many precede the loop that repeats forever.
+
+    Both count `numbered_steps`. In old files without that field, they count the steps of `trace`.
+    """
 
     @property
     def steps(self) -> Sequence[SavedStep]:
-        """The steps. Earlier versions did not save one, so their files are told from the trace."""
+        """The steps that a report shows. For old files that do not store them, they are rebuilt from the trace."""
         if self.numbered_steps is not None:
             return self.numbered_steps
         steps = [SavedStep(step.server, describe_step(step), is_reported=True) for step in self.later_steps]
@@ -116,7 +126,7 @@ class SavedSchedule(StoredSchedule, frozen=True):
 
     @property
     def liveness_test_positions(self) -> tuple[int, int]:
-        """The numbers of `steps` before the recovery, and before those that repeat."""
+        """How many `steps` precede the liveness test, and how many precede the loop that repeats forever."""
         starts = 0 if self.numbered_steps is not None else len(self.trace) - len(self.later_steps)
         loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
         return (self.liveness_test_start or starts) - starts, loop_start
@@ -125,7 +135,7 @@ class SavedSchedule(StoredSchedule, frozen=True):
 def saved_schedule(
     run: FinishedRun, end: int, violation: Violation, steps: Sequence[NumberedStep], marks: Mapping[int, Sequence[Mark]]
 ) -> SavedSchedule:
-    """Return the first `end` events of a run, with their steps and the marks of its steps."""
+    """Convert the first `end` events of a run to the file format. `marks` contains annotations by step number."""
     cluster, stall = run
     setup = cluster.setup
     requests = [*cluster.request_counts, len(cluster.requests)][end]
@@ -187,7 +197,7 @@ def saved_step(step: NumberedStep, marks: Sequence[Mark], has_failed: bool) -> S
 
 
 def describe_run(cluster: AdapterCluster) -> tuple[str, ...]:
-    """Return a numbered line for each step of a run that is no finding, or only for its first and last steps."""
+    """Describe a run in numbered lines, for an error message. The middle of a long run is omitted."""
     has_failed = cluster.violation is not None and cluster.violation.requirement in FAILURE_REQUIREMENTS
     steps = [step for step in number_steps(cluster, len(cluster.executed)) if step.number]
     lines = []
@@ -207,7 +217,7 @@ def crash_point(effects: int) -> str:
 
 
 def write_schedule(saved: msgspec.Struct, path: Path) -> None:
-    """Write a schedule of any kind. Raises UsageError."""
+    """Write a schedule of the adapter judge or the threads judge as JSON. Raises UsageError."""
     write_file(path, msgspec.json.format(msgspec.json.encode(saved), indent=1).decode() + "\n")
 
 
@@ -246,7 +256,7 @@ def fault_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) -> s
 
 
 def fault_of_steps(saved: SavedSchedule) -> str:
-    """Return why the steps of a file cannot be told; "" if they can."""
+    """Check that a file's steps agree with its servers and its trace. Return the problem, or "" if there is none."""
     if unknown := {*(step.server for step in saved.trace), *(step.server for step in saved.steps)} - {*saved.servers}:
         return f"a step names server {min(unknown)!r}, which is not in `servers`"
     if [step.server for step in saved.steps if step.is_reported] != [step.server for step in saved.later_steps]:

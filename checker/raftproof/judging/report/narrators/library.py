@@ -71,7 +71,7 @@ class LibraryNarrator(Narrator):
             return
         if transition.event.lost:
             return
-        move = self._steps.move_of(node, input)
+        move = self._steps.library_input_of(node, input)
         told.text = told.input = str(move)
         if len(move.requests) > 1:
             told.kind = "crash"
@@ -91,7 +91,7 @@ class LibraryNarrator(Narrator):
 
     def _deviation(self, node: LibraryNode, input: Any, report: ReportedSteps) -> list[Note]:
         content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None
-        message = self._steps.move_of(node, input).message
+        message = self._steps.library_input_of(node, input).message
         try:
             self._judge.judge(node.monitor, node.state.view.log, report.steps, message, content)
         except (StepViolation, UnknownStateError) as error:
