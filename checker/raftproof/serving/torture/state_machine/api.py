@@ -94,7 +94,7 @@ def torture_machine(
     commands: Commands,
     *,
     invariant: Callable[[Any], object] = lambda _: True,
-    left_out: Collection[str] = (),
+    ignored_fields: Collection[str] = (),
     state: Callable[[Any], object] | None = None,
     runs: int = 5,
     seed: int = 1,
@@ -122,7 +122,7 @@ def torture_machine(
             takes a `random.Random` and returns a command, or a Hypothesis strategy that generates a command.
         invariant: A function that is called with the state machine after each command. To report a violation, the
             function should fail an assertion or return False.
-        left_out: The attributes that may differ between replicas, such as a cache. Name each one as "Class.attribute".
+        ignored_fields: The attributes that may differ between replicas, such as a cache, as "Class.attribute".
         state: A function that takes a replica and returns the state to compare. By default, the test compares the
             replicas' attributes. For a `DiskMachine`, it compares only the SQLite databases whose connections are
             attributes. If your `DiskMachine` stores its state elsewhere, you must pass this function.
@@ -144,12 +144,12 @@ def torture_machine(
         raise UsageError(f"invalid commands {shown(commands)}: expected a list, a function or a Hypothesis strategy")
     if runs < 1 or not 1 <= servers <= MAX_SERVERS or (isinstance(commands, Sequence) and not commands):
         raise UsageError(f"expected at least one run and one command, and 1 to {MAX_SERVERS} servers")
-    new_checker = partial(checker_for, machine, left_out, invariant, state)
+    new_checker = partial(checker_for, machine, ignored_fields, invariant, state)
     counts: Counter[str] = Counter()
     with ExitStack() as stack:
         final_checks: list[Callable[[ReplicaChecker], None]] = [check_state_hash]
         if other_process:
-            final_checks.append(stack.enter_context(OtherProcess(pickled(machine, state), left_out)).replay)
+            final_checks.append(stack.enter_context(OtherProcess(pickled(machine, state), ignored_fields)).replay)
         for run_seed in range(seed, seed + runs):
             try:
                 checker = new_checker()
@@ -166,12 +166,12 @@ def torture_machine(
                     failure = CommandShrinker(checker, new_checker, remaining_checks).shrink(failure, simplify)
                 texts = [describe(checker.decode(command)) for command in failure.commands]
                 return MachineResult(failure.violation, run_seed, texts, counts)
-    return MachineResult(None, run_seed, (), counts, tuple(find_gaps(left_out, other_process)))
+    return MachineResult(None, run_seed, (), counts, tuple(find_gaps(ignored_fields, other_process)))
 
 
-def find_gaps(left_out: Collection[str], other_process: bool) -> Iterator[str]:
-    if left_out:
-        yield f"the comparison ignored {listed_briefly(sorted(left_out))}"
+def find_gaps(ignored_fields: Collection[str], other_process: bool) -> Iterator[str]:
+    if ignored_fields:
+        yield f"the comparison ignored {listed_briefly(sorted(ignored_fields))}"
     if not other_process:
         yield "no copy ran in another process"
 

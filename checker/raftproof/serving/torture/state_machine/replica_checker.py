@@ -77,7 +77,7 @@ class ReplicaChecker:
     def __init__(
         self,
         new_machine: Callable[..., Any],
-        left_out: Collection[str],
+        ignored_fields: Collection[str],
         invariant: Callable[[Any], object],
         state: Callable[[Any], object] | None,
     ) -> None:
@@ -89,7 +89,7 @@ class ReplicaChecker:
         self.hashes: dict[int, bytes] = {}  # the first state hash after each number of commands
         self._commands: dict[int, bytes] = {}  # unlike `outcomes`, this includes a command that raises an exception
         self._exception: type | None = None
-        self.dumper = StateDumper(left_out)
+        self.dumper = StateDumper(ignored_fields)
         self._invariant = invariant
         self.outcomes = [self.first_outcome()]
 

@@ -49,10 +49,10 @@ def pickled(new_machine: Callable[..., Any], state: Callable[[Any], object] | No
 class OtherProcess(ExitStack):
     """A process that starts at the first replay and serves all later ones, because shrinking needs hundreds."""
 
-    def __init__(self, machine: bytes, left_out: Collection[str]) -> None:
+    def __init__(self, machine: bytes, ignored_fields: Collection[str]) -> None:
         super().__init__()
         self._machine = machine
-        self._left_out = list(left_out)
+        self._ignored_fields = list(ignored_fields)
         self._process: subprocess.Popen[bytes] | None = None
 
     def _start(self) -> subprocess.Popen[bytes]:
@@ -81,7 +81,7 @@ class OtherProcess(ExitStack):
         assert process.stdin is not None
         assert process.stdout is not None
         try:
-            pickle.dump((self._machine, self._left_out, checker.outcomes, checker.hashes), process.stdin)
+            pickle.dump((self._machine, self._ignored_fields, checker.outcomes, checker.hashes), process.stdin)
             process.stdin.flush()
             checker.violation, checker.found_after = pickle.load(process.stdout)
         except (BrokenPipeError, EOFError):
@@ -111,10 +111,10 @@ def replay_on_disk(checker: DiskChecker) -> None:
 
 
 def replay(
-    importable: bytes, left_out: list[str], outcomes: list[CommandOutcome], hashes: dict[int, bytes]
+    importable: bytes, ignored_fields: list[str], outcomes: list[CommandOutcome], hashes: dict[int, bytes]
 ) -> ReplicaChecker:
     machine, state = pickle.loads(importable)
-    checker = checker_for(machine, left_out, lambda _: True, state)
+    checker = checker_for(machine, ignored_fields, lambda _: True, state)
     (start,) = checker.outcomes
     checker.outcomes = outcomes
     checker.hashes = hashes

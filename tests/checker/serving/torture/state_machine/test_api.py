@@ -225,8 +225,8 @@ class InheritsACache(WithACache):
 
 
 @pytest.mark.thorough
-def test_a_cache_can_be_left_out() -> None:
-    result = torture_machine(InheritsACache, COMMANDS, left_out=["WithACache.last_used"], runs=1)
+def test_a_cache_can_be_ignored() -> None:
+    result = torture_machine(InheritsACache, COMMANDS, ignored_fields=["WithACache.last_used"], runs=1)
     assert result.verdict == "not violated", str(result)
 
 
