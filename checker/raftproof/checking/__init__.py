@@ -1,4 +1,12 @@
-"""Explore every behaviour of small clusters: `raftproof check`."""
+"""The model checker, which explores every behaviour of a small cluster or of any other model: `raftproof check`.
+
+- `engine`: the searches and the random walks. They work on any `raftproof.model.System`, and know nothing about Raft.
+- `raft`: our Raft implementation as such a system, with its properties, its mutants and the default suite.
+- `report`: the results as text, JSON and graphs.
+- `explorer`: a web page on which the user steps through behaviours.
+
+Read `raft.stages.pipeline` first to follow a check of Raft, or `engine.reference` to see the simplest search.
+"""
 
 from typing import Any
 

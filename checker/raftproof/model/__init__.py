@@ -1,4 +1,13 @@
-"""The building blocks of a model: processes, a network, an action constraint and properties."""
+"""The building blocks with which users describe a protocol to the model checker.
+
+Read `process` first, which defines the state machine of one process. `system` connects processes by one of the
+`networks`, and `properties` states what to check.
+
+- `actions`: models in the style of TLA+, which have shared variables instead of processes.
+- `clock`: declares a protocol's epochs (terms or ballots), so that a search can explore one at a time.
+- `files`: loads a model from a Python file.
+- `equality`, `discarded_steps`: detect mistakes in a model that would hide states.
+"""
 
 from raftproof.model.actions import shared_variables
 from raftproof.model.clock import Clock, Voting

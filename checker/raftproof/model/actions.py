@@ -48,8 +48,9 @@ class ActionProcess:
 class SharedVariables:
     """The single process of a `shared_variables` model. Its inputs are the names of actions, or `ActionChoice`s.
 
-    A state that violates the state constraint is *cut off*: it has no inputs, so every engine checks its invariants and
-    goes no further. Unlike a state without enabled actions, it is not the end of a behaviour; see `engine.liveness`.
+    The search is cut off at a state that violates the state constraint. Such a state has no inputs, so every engine
+    checks its invariants and goes no further. Unlike a state without enabled actions, it is not the end of a behaviour;
+    see `engine.liveness`.
     """
 
     def __init__(
@@ -263,7 +264,7 @@ def fairness_text(system: System) -> str:
         return "weak fairness of each action"
     parts = []
     for kind, is_strong in (("weak", False), ("strong", True)):
-        groups = [each.names for each in process.fair if each.is_strong == is_strong]
+        groups = [condition.names for condition in process.fair if condition.is_strong == is_strong]
         if groups == [(name,) for name in process.names]:
             parts.append(f"{kind} fairness of each action")
         elif groups:

@@ -1,4 +1,4 @@
-"""The logical clock of a protocol with *epochs*, which the protocol may call terms, ballots or views."""
+"""The logical clock of a protocol that moves from one *epoch* (term, ballot or view) to the next."""
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass

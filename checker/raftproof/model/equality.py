@@ -1,8 +1,8 @@
 """Tells apart values that are equal in Python, but may behave differently.
 
 The engines keep values in dictionaries, so they treat equal values as the same value. But 1 equals True, a NamedTuple
-equals any tuple with its items, and `__eq__` may leave out a field. Two values are *identical* if they have the same
-types and the same contents at every depth.
+equals any tuple with its items, and `__eq__` may leave out a field. So `is_identical` requires two values to have the
+same types and the same contents at every depth.
 """
 
 import enum
@@ -130,7 +130,7 @@ def have_identical_items(one: Sequence[Any], other: Sequence[Any]) -> bool:
 
 def have_identical_members(one: AbstractSet[Any], other: AbstractSet[Any]) -> bool:
     members = {member: member for member in one}
-    return len(one) == len(other) and all(each in members and is_identical(members[each], each) for each in other)
+    return len(one) == len(other) and all(item in members and is_identical(members[item], item) for item in other)
 
 
 def have_identical_entries(one: Mapping[Any, Any], other: Mapping[Any, Any]) -> bool:

@@ -16,11 +16,11 @@ from raftproof.model.properties import Property
 from raftproof.model.system import System
 
 MODULE = "raftproof_model"
-"""The name of the module. That of the file could replace a module in use, such as `queue`."""
+"""The module name under which a model runs. Using the file's name could replace a module such as `queue`."""
 
 
 class ModelFile(NamedTuple):
-    """The file, and the system and properties that it defines; the argument and the settings that have loaded it."""
+    """A loaded model: its file, system and properties, and the argument and settings with which it was loaded."""
 
     path: Path
     system: System
@@ -62,17 +62,19 @@ def load_model(argument: str, settings: Sequence[str] = ()) -> ModelFile:
     variables = vars(_executed(Path(file), settings))
     system = variables.get(name)
     if not isinstance(system, System):
-        systems = [each for each, value in variables.items() if isinstance(value, System)]
+        systems = [variable for variable, value in variables.items() if isinstance(value, System)]
         if systems and name not in variables:
             raise unknown_name(f"system in {file}:", name, systems, f"expected {file}:{systems[0]}")
         raise FormatError(file, 0, f"expected {name} = System([...]), or {name} = shared_variables(initial, actions)")
     properties = variables.get("PROPERTIES")
     is_list = isinstance(properties, list | tuple)
-    if not (is_list and properties and all(isinstance(each, Property) for each in properties)):
+    if not (is_list and properties and all(isinstance(checked, Property) for checked in properties)):
         raise FormatError(file, 0, "expected a list of properties, such as PROPERTIES = [always(name, predicate)]")
-    for each in properties:
-        if each.over == "pair" and len(system.processes) < 2:
-            raise FormatError(file, 0, f"{each.name} is about pairs of processes, but the model has only one process")
+    for checked in properties:
+        if checked.over == "pair" and len(system.processes) < 2:
+            raise FormatError(
+                file, 0, f"{checked.name} is about pairs of processes, but the model has only one process"
+            )
     return ModelFile(Path(file), system, tuple(properties), argument, tuple(settings))
 
 
@@ -108,7 +110,9 @@ def _assign(tree: ast.Module, setting: str, path: Path) -> None:
     """Replace the value of a constant: a name that is assigned once at the top level, to a literal."""
     name, has_value, text = setting.partition("=")
     assignments = _assignments(tree)
-    constants = {each: found[0] for each, found in assignments.items() if len(found) == 1 and _literal(found[0].value)}
+    constants = {
+        constant: found[0] for constant, found in assignments.items() if len(found) == 1 and _literal(found[0].value)
+    }
     if not has_value:
         raise InvalidSettingError(f"invalid --set {setting!r}: expected NAME=VALUE")
     if name not in constants:
@@ -146,7 +150,7 @@ def _literal(source: str | ast.expr | None) -> tuple[Any, ...]:
 
 @contextmanager
 def blaming(model: ModelFile) -> Iterator[None]:
-    """Raise FormatError for an exception from the model's file, such as one in `inputs`: it is no bug of ours."""
+    """Report an exception in the model's file as a FormatError, so that it does not look like a bug in raftproof."""
     try:
         yield
     except RaftproofError:

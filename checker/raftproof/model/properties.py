@@ -1,8 +1,8 @@
 """Properties to check: safety, reachability, deadlock and liveness.
 
-A property is a predicate, its *scope* (the arguments that it gets), and its *kind* (where it must be true). No
-predicate sees the network. That lets the engines evaluate it once for all states with the same process states and
-ghost.
+A property consists of a predicate, a `Scope` that selects its arguments, and a `PropertyKind` that says where it must
+be true. No predicate sees the network. That lets the engines evaluate it once for all states with the same process
+states and ghost.
 """
 
 import enum
@@ -351,14 +351,14 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
-    A behaviour is fair if it follows these rules (weak fairness):
+    A behaviour is fair if it meets these conditions (weak fairness):
 
     - A process cannot idle forever while it has an enabled input, such as a timeout.
     - A message that stays deliverable is eventually delivered. A DUPLICATING network keeps every message, so each one
       arrives at least once. A lossy UNORDERED or FIFO network may drop every message, even in a fair behaviour.
     - On a DUPLICATING network, retransmissions and a process's other inputs cannot starve each other.
 
-    If you built the system with `shared_variables`, that function's `fairness` argument replaces these rules.
+    If you built the system with `shared_variables`, that function's `fairness` argument replaces these conditions.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -389,7 +389,7 @@ def eventually_always(
     """Return the property that the goal eventually becomes true and then stays true (TLA+: <>[]goal).
 
     The check assumes fairness: roughly, no process or message waits forever for its turn. See `eventually` for the
-    exact rules. If the goal only needs to hold again and again ([]<>goal), use `always_eventually`.
+    exact conditions. If the goal only needs to hold again and again ([]<>goal), use `always_eventually`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -466,7 +466,7 @@ def leads_to(
         over: Whether `trigger` and `goal` look at one "process", a "pair" of processes, or the whole "cluster"; see
             `always`. The process or pair that satisfies the trigger must itself reach the goal.
         unfair: Returns True for events that are exempt from fairness, such as crashes. An event is a process's input
-            or a message delivery (`Deliver`). See `eventually` for the fairness rules.
+            or a message delivery (`Deliver`). See `eventually` for the fairness conditions.
 
     Returns:
         The property, for `check`.

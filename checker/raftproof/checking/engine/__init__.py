@@ -1,13 +1,16 @@
 """Engines that explore every behaviour of a system. No engine knows Raft.
 
-Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
-of all searches), `modes` (the order of the searches), and `checking` (`check`, which runs them).
+Read `semantics` first, which computes the successors of a state. Continue with `reference` (the simplest search),
+`interface` (what all searches provide), `modes` (the order in which they are tried), and `runner` (the function
+`check`, which runs them).
 
 - Faster searches: `abstraction`, `subsumption`, and `bfs` with its `tables` and `jit`. They use `symmetry`.
 - Properties: `monitor` for safety, `liveness` and `fairness` for liveness and deadlock.
 - Models of `shared_variables`: `variables`.
-- After a search: `counterexamples`, `shrinking`, `audit`, and `result`.
-- Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
+- After a search: `counterexamples` and `shrinking` replay events with `execution`, `audit` looks for mistakes in the
+  model, and `result` defines what a check returns.
+- Other ways to explore: `simulation` (random walks), `tour` (along one scripted run), `case_split` (in several
+  processes), `graph` (as a graph).
 """
 
 from typing import TYPE_CHECKING

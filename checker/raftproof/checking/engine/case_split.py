@@ -187,7 +187,7 @@ class CaseSplit:
         results: Results = dict.fromkeys(cases)
         stop = WORKERS_LOST
         try:
-            found = next((each.counterexample for each in self._explore(results) if each.counterexample), None)
+            found = next((result.counterexample for result in self._explore(results) if result.counterexample), None)
             if found and WHOLE not in results:
                 results = self._shortest_violation(found) or results
         except KeyboardInterrupt:
@@ -349,7 +349,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         stuck=None,
         unused=None,
         fingerprints=b"",
-        covered=frozenset(each for result in results for each in result.covered),
+        covered=frozenset(item for result in results for item in result.covered),
     )
 
 

@@ -1,6 +1,6 @@
 """The search for a fair behaviour that violates liveness, in any graph.
 
-As in TLA+, a behaviour is *fair* if it takes each weakly fair action that stays enabled, and each strongly fair action
+As in TLA+, a behaviour is fair if it takes each weakly fair action that stays enabled, and each strongly fair action
 that is enabled infinitely often. A fair behaviour can stay in a strongly connected component forever if every weakly
 fair action is taken within the component, or disabled in one of its states (Lichtenstein and Pnueli, POPL 1985). If a
 strongly fair action is enabled but not taken there, the behaviour must avoid the states that enable the action, so the
@@ -17,7 +17,7 @@ Action = Hashable
 """Identifies a set of steps to which one fairness condition applies, like the A in WF(A)."""
 
 UNSETTLED: Action = object()
-"""A pseudo-action that stays in `LoopNode.due` until the loop has visited a state in which the goal is false."""
+"""A pseudo-action that stays in `LoopNode.remaining` until the loop visits a state in which the goal is false."""
 
 
 class Lasso(NamedTuple, Generic[Label]):
@@ -29,17 +29,17 @@ class Lasso(NamedTuple, Generic[Label]):
 
 
 class StemNode(NamedTuple):
-    """A state on the stem of a lasso. `is_due` says whether the path so far has a trigger with no goal after it."""
+    """A state on the stem of a lasso. `awaits_goal` says whether a trigger has not been followed by the goal yet."""
 
     state: int
-    is_due: bool
+    awaits_goal: bool
 
 
 class LoopNode(NamedTuple):
-    """A state on the loop that is being built. To be fair, the loop must still take or disable each action in `due`."""
+    """A state on an unfinished loop. To be fair, the loop must still take or disable the `remaining` actions."""
 
     state: int
-    due: frozenset[Action]
+    remaining: frozenset[Action]
 
 
 class FoundPath(NamedTuple, Generic[N, Label]):
@@ -108,15 +108,17 @@ class FairSearch(Generic[Label]):
         """
         component_of = self._component_of({state for state, is_goal in enumerate(goals) if not is_goal}, goals)
 
-        def node_at(state: int, was_due: bool) -> StemNode:
-            return StemNode(state, is_due=(was_due or is_trigger(state)) and not goals[state])
+        def node_at(state: int, awaited_goal: bool) -> StemNode:
+            return StemNode(state, awaits_goal=(awaited_goal or is_trigger(state)) and not goals[state])
 
         def edges(node: StemNode) -> Iterator[tuple[Label, StemNode]]:
             for label, to in self._edges(node.state):
-                yield label, node_at(to, node.is_due)
+                yield label, node_at(to, node.awaits_goal)
 
         starts = (node_at(start, False) for start in self._starts)
-        stem = component_of and shortest_path(starts, edges, lambda node: node.is_due and node.state in component_of)
+        stem = component_of and shortest_path(
+            starts, edges, lambda node: node.awaits_goal and node.state in component_of
+        )
         if not stem:
             return None
         return Lasso(stem.start.state, stem.labels, self._loop(stem.end.state, component_of[stem.end.state], goals))
@@ -164,8 +166,8 @@ class FairSearch(Generic[Label]):
     def _loop(self, entry: int, component: set[int], goals: Sequence[bool]) -> list[Label]:
         """Return a fair loop from `entry` that stays in `component`, and visits a state in which the goal is false.
 
-        An action is *due* if fairness still requires the loop to take or disable it. The loop is built greedily, by
-        always going to the nearest step that takes or disables a due action.
+        Fairness requires the loop to take or disable certain actions. The loop is built greedily, by always going to
+        the nearest step that does so for one of the remaining actions.
         """
         strong = {action for state in component for action in self._enabled(state) if action in self._strong}
 
@@ -175,17 +177,17 @@ class FairSearch(Generic[Label]):
         def edges(node: LoopNode) -> Iterator[tuple[Label, LoopNode]]:
             for label, to in self._edges(node.state):
                 if to in component:
-                    due = (node.due & owed_at(to)).difference(self._actions_of(node.state, label))
-                    yield label, LoopNode(to, due)
+                    remaining = (node.remaining & owed_at(to)).difference(self._actions_of(node.state, label))
+                    yield label, LoopNode(to, remaining)
 
         def is_progress(node: LoopNode) -> bool:
-            """Return whether fewer actions are due than now; or, if none is due, whether the loop is closed."""
-            return node.due < current.due if current.due else node.state == entry
+            """Return whether fewer actions remain than now; or, if none remains, whether the loop is closed."""
+            return node.remaining < current.remaining if current.remaining else node.state == entry
 
         loop: list[Label] = []
         may_stay = not (self._enabled(entry) or goals[entry])
         current = LoopNode(entry, frozenset(() if may_stay else owed_at(entry)))
-        while current.due or current.state != entry:
+        while current.remaining or current.state != entry:
             path = shortest_path([current], edges, is_progress)
             assert path is not None  # the component is fair
             current = path.end

@@ -130,7 +130,11 @@ class GraphSearch:
         if not self._invariants:
             return ()
         orbit = [self.symmetry.state(vector, names) for names in self.symmetry.permutations]
-        return tuple(each.property.name for each in self._invariants if not all(map(each.is_true_everywhere, orbit)))
+        return tuple(
+            invariant.property.name
+            for invariant in self._invariants
+            if not all(map(invariant.is_true_everywhere, orbit))
+        )
 
     def _verify_symmetry(self, state: GlobalState) -> None:
         """Raise AsymmetryError unless permuting a state permutes its successors. A wrong `permute` hides states."""

@@ -44,7 +44,7 @@ class SearchOptions:
     """The subsumption search gives up if it explores more networks for the same process states, on average."""
 
     confirming_systems: tuple[System, ...] = ()
-    """If the search explores a relaxed system, the systems in which it looks for a counterexample, in this order."""
+    """The exact systems in which to confirm an alarm from a relaxed search. They are tried in order."""
 
 
 class SearchAborted(BaseException):

@@ -1,10 +1,10 @@
 """Deadlock and liveness, on the explicit graph of all states.
 
-A behaviour is *weakly fair* if it takes every action that stays enabled. The actions are: any input of one process, and
+A behaviour is weakly fair if it takes every action that stays enabled. The actions are: any input of one process, and
 the delivery of one message. Losses are never required. As in TLA+, a step that changes nothing does not count.
 
 Nor does fairness require duplicates. A DUPLICATING network does not show whether a message has arrived, so the
-graph also records the messages that are *pending*: sent, and not delivered since.
+graph also records which messages are still pending, because they have not been delivered since they were last sent.
 
 A state that a state constraint has cut off has no edges, although its actions may be enabled. It is therefore neither a
 deadlock nor a state in which a behaviour may end.
@@ -200,7 +200,9 @@ class EventGraph(Behaviours[Event]):
         vertex, ignored = self._start(start)
         shown = sorted(ignored, key=repr)
         for event in path:
-            successor = next(each for each in self.semantics.successors(vertex.state) if each.event == event)
+            successor = next(
+                successor for successor in self.semantics.successors(vertex.state) if successor.event == event
+            )
             vertex, ignored = self._after(vertex, successor)
             shown += [event, *sorted(ignored, key=repr)]
         return counterexample(self.semantics, name, shown, self._states[start])
@@ -245,7 +247,9 @@ class EventGraph(Behaviours[Event]):
                 return () if event.envelope else (event,)
             if not (system.fair_inputs or event.envelope):
                 return (event.pid,)
-            return [each for each in fair if as_named(event.input) in each.names] if variables else (event,)
+            return (
+                [condition for condition in fair if as_named(event.input) in condition.names] if variables else (event,)
+            )
 
         strong = [condition for condition in fair if condition.is_strong]
         return FairSearch(self.starts, self.edges, actions_of, strong, self._cut_off)

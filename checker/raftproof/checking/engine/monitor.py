@@ -75,7 +75,7 @@ class Monitor:
         """The names of the liveness properties that the state constraint would make hold for any goal."""
         self._always = _of_kind(of_states, PropertyKind.ALWAYS)
         self._always_step = _of_kind(of_steps, PropertyKind.ALWAYS)
-        self._step_predicates = [rule.property.function for rule in self._always_step]
+        self._step_predicates = [evaluator.property.function for evaluator in self._always_step]
         # The `sometimes` properties without a witness so far. One that has a witness is not evaluated again.
         self._missing = _of_kind(of_states, PropertyKind.SOMETIMES)
         self._missing_step = _of_kind(of_steps, PropertyKind.SOMETIMES)
@@ -89,7 +89,7 @@ class Monitor:
         if vector in self._evaluated_states:
             return None
         self._evaluated_states.add(vector)
-        met = [each for each in self._missing if each.is_true_somewhere(state)]
+        met = [evaluator for evaluator in self._missing if evaluator.is_true_somewhere(state)]
         self._record_witnesses(met, self._missing, depth)
         for invariant in self._always:
             if not invariant.is_true_everywhere(state):
@@ -109,13 +109,13 @@ class Monitor:
 
     def evaluate_step(self, before: Value, input: Value, step: Step, depth: int) -> str | None:
         """Like `broken_by_step`, but without remembering that the step was evaluated."""
-        met = [each for each in self._missing_step if each.property.says(before, input, step)]
+        met = [evaluator for evaluator in self._missing_step if evaluator.property.says(before, input, step)]
         self._record_witnesses(met, self._missing_step, depth)
         if self._passes(before, as_named(input), step):
             return None
-        for rule in self._always_step:
-            if not rule.property.says(before, input, step):
-                return rule.property.name
+        for evaluator in self._always_step:
+            if not evaluator.property.says(before, input, step):
+                return evaluator.property.name
         return None
 
     def _passes(self, before: Value, input: Value, step: Step) -> bool:
@@ -146,7 +146,7 @@ class Monitor:
     @property
     def steps_tell_names_apart(self) -> bool:
         """Return whether a property of steps may depend on process names."""
-        return any(not each.property.symmetric for each in (*self._always_step, *self._missing_step))
+        return any(not evaluator.property.symmetric for evaluator in (*self._always_step, *self._missing_step))
 
     def forget(self, more_than: int) -> None:
         """Clear each cache with more than `more_than` entries, so that a long random walk cannot fill the memory."""
@@ -157,9 +157,9 @@ class Monitor:
             evaluator.forget(more_than)
 
     def _record_witnesses(self, met: list[StateEvaluator], missing: list[StateEvaluator], depth: int) -> None:
-        for each in met:
-            self.witness_depth[each.property.name] = depth
-            missing.remove(each)
+        for evaluator in met:
+            self.witness_depth[evaluator.property.name] = depth
+            missing.remove(evaluator)
 
     def results(self, violated: str | None, complete: bool) -> tuple[PropertyResult, ...]:
         """Return the result of each property at the end of a search."""

@@ -381,7 +381,7 @@ class Result(BaseResult):
 
     @property
     def is_abstract(self) -> bool:
-        """Whether the statistics count *abstract states*, each of which stands for a whole set of real states.
+        """Whether the statistics count abstract states, each of which stands for a whole set of real states.
 
         If so, `states`, `transitions` and `depth` cannot be compared with the numbers of TLC or of "bfs" mode.
         """
@@ -393,7 +393,7 @@ class Result(BaseResult):
 
         The set is empty unless coverage was requested and the search is complete.
         """
-        return frozenset(each for each in self.covered if not isinstance(each, str))
+        return frozenset(item for item in self.covered if not isinstance(item, str))
 
     def has_reached(self, kind: LimitKind) -> bool:
         """Return whether the search was stopped by a limit of this kind."""

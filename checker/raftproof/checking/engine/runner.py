@@ -1,6 +1,6 @@
 """`check`: explores a system with one of the engines, and builds the result.
 
-An engine (see `protocol.py`) only searches. Everything that is the same for all engines is done here, in this order:
+An engine (see `interface.py`) only searches. Everything that is the same for all engines is done here, in this order:
 check the initial steps, run the search, decide liveness and deadlock, audit the model, and explain a violation.
 """
 
@@ -394,7 +394,7 @@ def _unused(engine: Engine) -> tuple[Unused, ...]:
 def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:
     """Return the explored steps that the constraint allowed, as (pid, state, input).
 
-    Permuted steps that were executed only to verify the symmetry are left out.
+    Permuted steps that were executed only to verify the symmetry are omitted.
     """
     evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
     answers = engine.answers()

@@ -73,7 +73,7 @@ class Semantics:
         self._pids = range(len(system.processes))
         self._max_cached = max_cached
         objects = [id(process) for process in system.processes]
-        self.same_process = [objects.index(each) for each in objects]
+        self.same_process = [objects.index(identity) for identity in objects]
         """For each pid, the first pid with the same process object. Such pids share their cached results."""
 
         # The keys are plain tuples, because a lookup is the most frequent operation of a search.

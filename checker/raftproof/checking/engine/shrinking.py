@@ -46,7 +46,7 @@ class NumberedEvent(NamedTuple):
     """An event of a behaviour that is being shrunk."""
 
     number: int
-    """Its position in the original behaviour, which identifies it while other events are left out."""
+    """Its position in the original behaviour, which identifies it while other events are removed."""
 
     event: Event
     origin: SendPosition | None = None
@@ -56,9 +56,9 @@ class NumberedEvent(NamedTuple):
 class SequenceShrinker:
     """Executes parts of a behaviour, to see whether they still violate one property.
 
-    Leaving out an event usually affects later ones: terms change, or a message is never sent. So an event that is no
+    Removing an event usually affects later ones: terms change, or a message is never sent. So an event that is no
     longer possible is replaced by a similar one: a message by the one that the same event sent now, an input by the
-    next of its kind. If there is none, the event is left out too.
+    next of its kind. If there is none, the event is removed too.
     """
 
     def __init__(self, system: System, properties: Sequence[Property], name: str) -> None:

@@ -1,7 +1,7 @@
 """Symmetry: states that differ only in the names of the processes are explored once.
 
-A *permutation* renames the processes by reassigning their pids. It exchanges only pids that have the same process
-object, and the model's `permute` applies it to values. The *orbit* of a state is the set of its permutations; a search
+A permutation renames the processes by reassigning their pids. It exchanges only pids that have the same process
+object, and the model's `permute` applies it to values. The orbit of a state is the set of its permutations; a search
 keeps one of them.
 
 A wrong `permute` would hide states, and so give a wrong "holds". Therefore the engines do not trust it: they execute

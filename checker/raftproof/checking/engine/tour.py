@@ -1,4 +1,4 @@
-"""Follows one long behaviour, the *tour*, and checks every single step that leaves it, the *detours*.
+"""Follows a *tour*, which is one long scripted run, and checks every one-step detour from it.
 
 An exhaustive search cannot reach a state that is a hundred steps deep. A tour can, and in each state of the tour, each
 process gets every input and every message that was sent to it so far. A tour proves nothing about other behaviours.
@@ -24,7 +24,7 @@ class Tour(NamedTuple):
     """A behaviour to follow, on a duplicating network."""
 
     events: Callable[[Semantics], Sequence[Event]]
-    """Returns its events. Each must be possible after those before it."""
+    """Returns the events of the tour. Each event must be possible after the earlier ones."""
 
     is_choice: Callable[[Value], bool] = lambda _: False
     """Whether an input only prepares the next step of its process. A detour then includes that step."""
@@ -34,13 +34,13 @@ class TourSearch(ReferenceSearch):
     """The `Engine` for a tour. Its states have no network: all share the messages of the tour so far."""
 
     def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions, tour: Tour) -> None:
-        if system.network is not Network.DUPLICATING or any(each.kind.needs_all_states for each in properties):
+        if system.network is not Network.DUPLICATING or any(checked.kind.needs_all_states for checked in properties):
             raise UsageError("a tour needs a duplicating network, and can check only invariants and reachability")
         super().__init__(system, properties, options)
         self._tour = tour
         self._inboxes: dict[int, dict[Deliver, None]] = defaultdict(dict)
         self._offered: dict[tuple[int, Value], int] = {}
-        """For each process and state so far, the number of messages in its inbox that it has got."""
+        """For each process and each of its states, how many messages of its inbox were already tried in that state."""
 
     def _search(self) -> None:
         for broken, events in self._violations():
@@ -74,14 +74,16 @@ class TourSearch(ReferenceSearch):
                     yield broken, path
 
     def _detours(self, state: GlobalState, pid: int, path: list[Event]) -> Iterator[tuple[str, list[Event]]]:
-        """Give a process each input and message that it has not got in this state yet."""
+        """Try each input and message that a process has not received in this state yet, and yield the violations."""
         local = state.processes[pid]
         inbox = self._inboxes[pid]
         offered = self._offered.get((pid, local))
         if offered == len(inbox):
             return
         self._offered[pid, local] = len(inbox)
-        inputs = [each for each in self.semantics.inputs(pid, local) if offered is None or self._tour.is_choice(each)]
+        inputs = [
+            input for input in self.semantics.inputs(pid, local) if offered is None or self._tour.is_choice(input)
+        ]
         for input in (*inputs, *list(inbox)[offered:]):
             move = self.semantics.move(pid, local, input, state.ghost)
             if move is not None:

@@ -44,7 +44,7 @@ def is_plain_variables(system: System) -> bool:
 
 
 class VariablesSearch(Behaviours[int]):
-    """The `Engine` of mode "variables". An *edge* is a position in `_actions` and `_targets`."""
+    """The `Engine` of mode "variables". Edges are identified by their positions in `_actions` and `_targets`."""
 
     inconclusive_reason: str | None = None
     warning = None
@@ -68,7 +68,7 @@ class VariablesSearch(Behaviours[int]):
         """All states in the order in which they were found, beginning with the initial states."""
         self._process = process
         self._limits = options.limits
-        self._checks_steps = any(each.over == "step" for each in properties)
+        self._checks_steps = any(checked.over == "step" for checked in properties)
         self._numbers: dict[Value, int] = {}
         self._actions = array("i")
         self._targets = array("q")

@@ -1,7 +1,15 @@
-"""Behaviours in the browser: the live explorer, and reports in one HTML file.
+"""Shows behaviours in the browser, either in the live explorer or as a report in one HTML file.
 
-Python writes all sentences (`report.narration`) and draws the diagram (`report.drawing`). The scripts in `static/` only
-lay them out, and let the reader move through the steps.
+Read `system_explorer` first, which builds the page for a behaviour of any system. `cluster_explorer` extends it for
+all Raft implementations, and `raft_explorer` for our own.
+
+- `addresses`: encodes a behaviour in the page's URL. `behaviour_cache` avoids executing the same steps again.
+- `goals`: searches for a path to a state that the user describes.
+- `limits`: the bounds that apply while the user steps through a cluster.
+- `application`, `server`: answer the browser's requests.
+
+`raftproof.narration` writes all sentences and draws the diagram. The page's scripts only lay them out, and let the
+reader move through the steps.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """Executes the behaviour that an address encodes. The address is in the page's URL, so the server needs no sessions.
 
-An *address* consists of the ids of the steps, separated by dots:
+The address consists of the ids of the steps, separated by dots:
 
 - "2i0" is input 0 of process 2.
 - "m5" is the delivery of message 5, and "x5" is its loss. Messages are numbered in the order of sending.

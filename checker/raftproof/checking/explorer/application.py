@@ -24,7 +24,7 @@ from raftproof.common.wording import counted_states, depth_text
 from raftproof.narration.page import Page, html, to_json
 
 MAX_REQUEST_BYTES = 2_000_000
-"""Browsers allow no longer URL. An address of this length has about 300,000 steps."""
+"""The longest URL that browsers allow. It is enough for a behaviour of about 300,000 steps."""
 
 HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-store"}
 

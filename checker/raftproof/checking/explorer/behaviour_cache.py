@@ -18,10 +18,10 @@ from raftproof.narration.records import DOWN, NarratedStep, Narration, ShownMess
 
 MAX_SHOWN_STEPS = 200
 MAX_SHOWN_ENTRIES = 30
-"""Per log on a live page. The panel shows at most 10 entries, but the logs may end at different indexes."""
+"""The most entries of each log on a live page. The panel shows only 10, but logs may end at different indexes."""
 
 
-class History:
+class BehaviourCache:
     """A cursor, and the narration of its steps and messages so far."""
 
     def __init__(self, cursor: Cursor, narrator: Narrator) -> None:

@@ -31,7 +31,7 @@ PHRASES = {
     r"(s?\d+) commits entry (\d+)": r"\1.commit >= \2",
     r"two leaders": "two leaders in one term",
 }
-"""Conditions in words, and their comparisons or their full names."""
+"""Maps each phrase that the user may type as a condition to a comparison, or to the full name of a condition."""
 
 # `leadership` is None, or begins with the term that a server leads.
 LEADER_GOALS = (
@@ -79,7 +79,7 @@ class ClusterSemantics(SteppingSemantics, ABC):
 
 
 class ClusterExplorer(Explorer, ABC):
-    """A cluster of any Raft. `rules` decide which servers are a quorum."""
+    """Explores a cluster of any Raft implementation. `rules` decide which servers are a quorum."""
 
     def __init__(
         self, system: System, properties: Sequence[Property], narrator: Narrator, limits: ExplorerLimits, rules: Raft

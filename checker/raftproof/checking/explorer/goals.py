@@ -152,7 +152,7 @@ class GoalCondition:
         self.never = always("Goal", self._is_false, "cluster", view=self._view, ghost_view=lambda _: None)
 
     def _view(self, state: Any) -> tuple[tuple[str, Any], ...]:
-        """Return the values that the comparisons read. Those without a literal in Python count by their texts."""
+        """Return the values that the comparisons read. A value that has no Python literal is replaced by its text."""
         view = []
         for title, value in self._narrator.values(state).items():
             name = re.sub(r"\W", "_", title)
@@ -168,7 +168,7 @@ class GoalCondition:
 
 
 class ValueTest:
-    """A value of a process, compared with another one, with a literal of Python, or with a word. Raises UsageError."""
+    """Compares a field of a process with another field, a Python literal or a word. Raises UsageError."""
 
     def __init__(self, explorer: Explorer, phrase: str) -> None:
         found = COMPARISON.fullmatch(explorer.comparison(phrase))
@@ -226,7 +226,7 @@ def constant_of(text: str) -> Any:
 
 
 def resumed(system: System, state: GlobalState) -> System:
-    """Return a system that starts in a state of another one. It leaves out the steps that raise."""
+    """Return a copy of a system that starts in a given state, and skips the steps that raise an exception."""
     if state == Semantics(system).initial():  # only this state is symmetric for sure
         return without_raising(system)
     messages = in_flight(system.network, state.network)
@@ -264,7 +264,7 @@ class NonRaisingProcess:
 
 
 class ResumedConstraint(LabelledConstraint):
-    """A constraint that continues with a ghost. It has already seen the messages of the start."""
+    """A constraint that starts from a given ghost, which already accounts for the messages in flight."""
 
     def __init__(self, inner: ActionConstraint, ghost: Value) -> None:
         self._inner = labelled(inner)

@@ -72,7 +72,7 @@ class ExplorerLimits:
         return {name for name, number in reached if name in self.named and number > getattr(self.bounds, name)}
 
     def explain(self, exceeded: Collection[str]) -> str:
-        """Return the notice that some named bounds hold steps back."""
+        """Return a notice that tells the user which of their bounds forbid further steps."""
         names = sorted(exceeded)
         options = [f"{option_of(name)} {getattr(self.bounds, name)}" for name in names]
         events = [name.replace("_", " ") for name in names]

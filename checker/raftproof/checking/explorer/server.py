@@ -10,7 +10,7 @@ from raftproof.narration.page import Page
 
 
 def serve(page: Page, explorer: Explorer | None, port: int, browser: bool) -> None:
-    """Serve a page until Ctrl-C; a live one needs its explorer. Raises UsageError if that is not possible."""
+    """Serve a page until Ctrl-C. A live page also needs an explorer. Raises UsageError if serving fails."""
     try:
         from raftproof.checking.explorer.application import ExplorerServer
     except ModuleNotFoundError as error:

@@ -10,7 +10,7 @@ from msgspec import structs
 from raftproof.checking.engine import Counterexample, Event
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.explorer.addresses import Cursor, SteppingSemantics
-from raftproof.checking.explorer.behaviour_cache import MAX_SHOWN_STEPS, Excerpt, History
+from raftproof.checking.explorer.behaviour_cache import MAX_SHOWN_STEPS, BehaviourCache, Excerpt
 from raftproof.checking.report.behaviour import ExecutedEvent
 from raftproof.checking.report.labels import labels_for
 from raftproof.checking.report.narrator import Narrator
@@ -26,7 +26,10 @@ PLAY_WEIGHTS = {"receive": 12.0, "input": 1.0, "loss": 0.3}
 
 
 class Explorer:
-    """Executes and narrates the behaviours of a system. A subclass that knows it overrides the methods at the end."""
+    """Executes and narrates the behaviours of any system.
+
+    A subclass for a particular system overrides the methods at the end of this class.
+    """
 
     title = "Explore a system"
 
@@ -39,14 +42,14 @@ class Explorer:
         self.names = [self.narrator.labels.process(pid) or "state" for pid in range(len(system.processes))]
         self._has_liveness = any(checked.kind is PropertyKind.LIVENESS for checked in properties)
         self._reachability = [checked for checked in properties if checked.kind is PropertyKind.SOMETIMES]
-        self._history: History | None = None
+        self._history: BehaviourCache | None = None
 
     def cursor(self, address: str) -> Cursor:
         """Return a new cursor at the end of a behaviour. Raises UsageError if the behaviour is not possible."""
         cursor = self._history_at(address).cursor
         return cursor.rewind(len(cursor.ids))
 
-    def _history_at(self, address: str) -> History:
+    def _history_at(self, address: str) -> BehaviourCache:
         start = ""
         if self._starts:
             start, _, address = (address if address.startswith("s") else f"s0.{address}").partition(".")
@@ -56,7 +59,7 @@ class Explorer:
             semantics = self.semantics
             if start:
                 semantics = self.semantics_of(starting_in(self._system, self._starts[int(start[1:])]))
-            self._history = History(Cursor(semantics, start), self.narrator)
+            self._history = BehaviourCache(Cursor(semantics, start), self.narrator)
         self._history.move_to([id for id in address.split(".") if id])
         return self._history
 
@@ -73,7 +76,10 @@ class Explorer:
         return cursor.address
 
     def page(self, address: str, is_live: bool = True) -> Page:
-        """Return a behaviour; if it is live, with the possible next steps. Raises UsageError if it is not possible."""
+        """Return the page that shows a behaviour. A live page also lists the possible next steps.
+
+        Raises UsageError if the behaviour is not possible.
+        """
         history = self._history_at(address)
         cursor = history.cursor
         narration = history.narrate(self.title if is_live else f"A behaviour of {counted(len(cursor.ids), 'step')}")

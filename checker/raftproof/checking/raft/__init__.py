@@ -1,13 +1,17 @@
 """Raft as a model for the checker: the implementation wrapped as a `System`, with its properties and mutants.
 
-- The model: `bounds` limits its size, `process` runs one server, `system` joins the servers and records their history,
-  and `symmetry` permutes them. `labels` describes their steps.
-- `properties`: the invariants, the refinement of the specification, and reachability. `liveness` has the properties
-  that start their own runs, and `selection` finds properties by name.
+Read `process` first, which runs one server, and then `system`, which joins the servers and records their history.
+
+- The rest of the model: `bounds` limits its size, `symmetry` permutes the servers, `term_by_term` adapts the model to
+  the search that explores one term at a time, and `notation` formats states and steps.
+- `properties`: the invariants, the refinement of the specification, and reachability. They read states through
+  `property_views`. `liveness` has the properties that start their own runs, and `property_selection` finds properties
+  by name.
 - Variants of the core's rules: `mutants` contains known bugs, and `rules` loads your own.
-- `check` has the route that every check takes. Its callers are the `suite` of small explorations with its `coverage`,
-  `mutant_checks`, and the table of `fault_tolerance`.
-- Instead of a check: random `walks` with the rates of `simulation`.
+- `stages` takes a check from its bounds to its verdict. Its callers are the `suite` of small explorations with its
+  `coverage`, `mutant_checks`, and the table of `fault_tolerance`.
+- Single runs: `walks` takes random events at the rates in `simulation`, and `macro_steps` takes whole elections and
+  writes.
 """
 
 from typing import TYPE_CHECKING

@@ -4,11 +4,11 @@ To add a bound:
 
 1. Add a field to `Bounds`, and describe it there. Its default must mean the behaviour before the bound existed, because
    older counterexample files get the default.
-2. If it is a number, add it to RANGES. Add any rule about combinations to `choice_faults`.
+2. If it is a number, add it to RANGES. Add any restriction on combinations to `choice_faults`.
 3. Show it in `Bounds.in_words`.
 4. Add its option to BOUND_OPTIONS in `raftproof.cli.check.bounds`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
-   `terms.py` must limit the same events, or exclude the bound in `suits_terms`.
+   `term_by_term.py` must limit the same events, or exclude the bound in `suits_terms`.
 6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then
    explores it.
 7. List its values in `raftproof.checking.raft.suite.sampling`, for the sampled runs.

@@ -106,13 +106,13 @@ class Cell:
 
     failures: int
     situations: int
-    """The pairs of a vector of local states and a subset of failed servers."""
+    """The number of situations tried. Each combines a vector of local states with a set of failed servers."""
     possible: int
-    """The situations from which the survivors can commit a new write."""
+    """The number of situations from which the survivors can commit a new write."""
     different: int
-    """The situations with distinct states of the survivors."""
+    """The number of situations that differ in the states of the survivors."""
     longest: int
-    """The events in the longest behaviour found, 0 if there is none."""
+    """The length of the longest behaviour found, or 0 if none was found."""
     # The first example of each kind, None if there is none.
     possible_example: CellExample | None
     impossible_example: CellExample | None
@@ -135,7 +135,7 @@ class FailureRow:
     vectors: int
     """The vectors of local states that may be reachable. If the rules are symmetric, permutations count only once."""
     hopeless: int
-    """The states visited after failures in search of a new write that cannot be committed."""
+    """The number of states after the failures from which the search found no way to commit a new write."""
     seconds: float
     cells: tuple[Cell, ...]
     violated: str | None = None

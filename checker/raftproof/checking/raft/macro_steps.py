@@ -1,7 +1,8 @@
-"""Drives the Raft model in *macro steps*: one input, and the messages that follow within a group of servers.
+"""Builds behaviours of the Raft model from whole elections, writes and similar exchanges.
 
-Messages to other servers are not delivered, as in a network partition. An event that the rules or the bounds make
-impossible is skipped, so the same macro steps can be given to any rules.
+Each *macro step* gives one input, and delivers the messages that follow within a group of servers. Messages to other
+servers are not delivered, as in a network partition. An event that the rules or the bounds make impossible is skipped,
+so the same macro steps can be given to any rules.
 """
 
 from collections import deque
@@ -54,7 +55,9 @@ class MacroStepRun:
 
     def messages(self, kind: type, sender: int, to: int) -> list[Envelope]:
         """Return the messages of a type that were sent on a link, the oldest first."""
-        return [each for each in self.sent if each.link == (to, sender) and isinstance(each.message, kind)]
+        return [
+            envelope for envelope in self.sent if envelope.link == (to, sender) and isinstance(envelope.message, kind)
+        ]
 
     def take(self, event: Event) -> TakenEvent | None:
         """Take one event; return None if it is impossible. An event that raises is not recorded."""
@@ -90,7 +93,7 @@ class MacroStepRun:
         """On a FIFO network, the messages that were left behind would block the link."""
         network = self.execution.network
         if isinstance(network, QueuesNetwork):
-            for message in takewhile(lambda each: each != envelope.message, network.get(envelope.link, ())):
+            for message in takewhile(lambda queued: queued != envelope.message, network.get(envelope.link, ())):
                 self.take(Event.delivery(envelope._replace(message=message), lost=True))
 
     def deliver(self, envelopes: Iterable[Envelope], among: Group = ()) -> None:
@@ -175,8 +178,8 @@ class RandomRun(MacroStepRun):
     def _group(self, pid: int) -> list[int]:
         """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
         rng = self._rng
-        others = [each for each in self._servers if each != pid]
+        others = [other for other in self._servers if other != pid]
         if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
-            others = [each for each in others if self.server(each).current_term <= self.server(pid).current_term]
+            others = [other for other in others if self.server(other).current_term <= self.server(pid).current_term]
         count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)
         return [pid, *(others.pop(rng.below(len(others))) for _ in range(min(count, len(others))))]

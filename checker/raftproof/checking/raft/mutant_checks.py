@@ -28,7 +28,7 @@ class CheckedMutant(NamedTuple):
 
     mutant: Mutant
     result: Result
-    """The result for the property that it should violate; for all properties if it is harmless."""
+    """The result for the property that the mutant should violate, or for all properties if the mutant is harmless."""
     refined: Result
     """The result for the refinement of the specification; the same as `result` if it is harmless."""
 
@@ -77,7 +77,10 @@ class MutantsResult(BaseResult):
 
 
 class MutantTask(NamedTuple):
-    """One exploration of a mutant. It has names, because a class that combines two variants cannot be pickled."""
+    """One exploration of a mutant, for a worker.
+
+    The task refers to the rules by name, because a class that combines two variants cannot be pickled.
+    """
 
     variant: str
     only: str | None
@@ -88,7 +91,7 @@ class MutantTask(NamedTuple):
 
 
 def mutant_of_variant(name: str) -> Mutant:
-    """Return the mutant in the name of a variant, as a change of the own rules in that name, if there are any."""
+    """Return the mutant that a variant's name refers to, applied to any custom rules that the name includes."""
     mutant, _ = split_name(name)
     return replace(mutant_named(mutant or name), name=name, variant=variant_named(name))
 
@@ -113,7 +116,7 @@ def check_mutants(
 
 
 def tasks_of(mutant: Mutant) -> list[MutantTask]:
-    """Return the exploration for the mutant's property, and then the one for refinement, if that is another."""
+    """Return the explorations of a mutant: one for its property, and one for refinement if that needs its own."""
     properties = [mutant.violates, NAME] if mutant.violates else [None]
     return [MutantTask(mutant.name, only) for only in dict.fromkeys(properties)]
 
@@ -140,9 +143,9 @@ def is_as_expected(mutant: Mutant, result: Result) -> bool:
 
 
 def violates_expected_action(mutant: Mutant, refined: Result) -> bool:
-    """Return whether a step violates the action that the mutant names, or none if it names none.
+    """Return whether the mutant deviates at the action that it declares, or not at all if it declares no action.
 
-    An exception ends the comparison, but violates no action.
+    An exception ends the comparison with the specification, but violates no action.
     """
     found = refined.counterexample
     if mutant.action is None:

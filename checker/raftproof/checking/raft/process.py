@@ -336,7 +336,7 @@ def without_custom_fields(message: Any) -> Any:
     """Return a message without its custom fields. User-defined rules may send subclasses of the core's messages."""
     if type(message).__module__ == core.__name__:
         return message
-    base: Any = next(each for each in type(message).__mro__ if each.__module__ == core.__name__)
+    base: Any = next(cls for cls in type(message).__mro__ if cls.__module__ == core.__name__)
     return base(*(getattr(message, name) for name in base.__struct_fields__))
 
 
@@ -348,7 +348,7 @@ def has_fixed_members(variant: type[Raft]) -> bool:
     """
 
     def instructions(function: Any) -> list[tuple[str, Any]]:
-        return [(each.opname, each.argval) for each in dis.get_instructions(function)]
+        return [(instruction.opname, instruction.argval) for instruction in dis.get_instructions(function)]
 
     rule = variant.configuration_after
     return isinstance(rule, FunctionType) and instructions(rule) == instructions(lambda: None)

@@ -26,7 +26,7 @@ from raftproof.common.tasks import PACKAGES, digest_of, source_digest
 from raftproof.common.wording import find_name
 
 Variant = str | type[Raft] | None
-"""Rules by their name, or as a class, which only this process can use. None stands for our own rules."""
+"""A set of rules, given by name or as a class. Workers need a name. None stands for the standard rules."""
 
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
@@ -61,7 +61,7 @@ def variant_name(mutant: str | None, rules: str | None) -> str | None:
 
 
 def split_name(name: str | None) -> tuple[str | None, str | None]:
-    """Return the mutant and the own rules in a name."""
+    """Split the name of a variant into the name of its mutant and the name of its custom rules."""
     parts = re.fullmatch(r"(?:(?P<mutant>[^+./:]+)\+)?(?P<rules>.*:.*)", name or "", re.DOTALL)
     return (parts["mutant"], parts["rules"]) if parts else (name, None)
 
@@ -126,7 +126,7 @@ def import_with_digest(name: str) -> tuple[ModuleType, str]:
 
 
 class RulesLocation(NamedTuple):
-    """Where a class is. `file` is None if the user has named a module."""
+    """Where a class of custom rules is defined. `file` is None if the user has named a module."""
 
     module: str
     attribute: str

@@ -45,7 +45,7 @@ SHARES = {
     "transfers": 40,
     "quorum_timeouts": 80,
 }
-"""Steps per event, for each bound: allows about twice the events of an average walk."""
+"""For each bound, a walk may take one event per this many steps. That is about twice what an average walk needs."""
 
 LEAST_BUDGET = 5
 GREATEST_BUDGET = 300

@@ -93,7 +93,7 @@ def permute_message(message: Any, permutation: Permutation) -> Any:
         case core.ForwardedRequest(change=core.Change() as change) | core.ClientRequest(change=core.Change() as change):
             return replace(message, change=replace(change, server=permutation[change.server]))
         case core.ForwardedRequest(change=(*sets,)) | core.ClientRequest(change=(*sets,)):
-            return replace(message, change=core.JointChange(*(_renamed_set(each, permutation) for each in sets)))
+            return replace(message, change=core.JointChange(*(_renamed_set(servers, permutation) for servers in sets)))
         case core.HeartbeatTimeout(in_flight):
             return core.HeartbeatTimeout(tuple(sorted(permutation[server] for server in in_flight)))
         case core.TransferLeadership(target):

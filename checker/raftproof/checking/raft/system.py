@@ -109,8 +109,10 @@ def permute_raft(value: Any, permutation: Permutation) -> Any:
             value,
             elected=tuple(sorted((term, permutation[leader]) for term, leader in value.elected)),
             committed=tuple(
-                replace(each, entry=permute_entry(each.entry, permutation)) if each.entry.configuration else each
-                for each in value.committed
+                replace(record, entry=permute_entry(record.entry, permutation))
+                if record.entry.configuration
+                else record
+                for record in value.committed
             ),
         )
     if isinstance(value, AbstractionKey):

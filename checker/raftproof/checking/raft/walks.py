@@ -54,7 +54,7 @@ class RaftWalks:
         """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
         budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
         first = self._run_walks(seed, walks, tasks, progress, recorder)
-        names = [each.name for each in self.properties() if each.kind is PropertyKind.ALWAYS]
+        names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
         deviation = first.counterexample
         if not (deviation and is_deviation(deviation)) or names == [NAME]:
             return first

@@ -2,10 +2,10 @@
 
 A step belongs to the epoch in which it ends. Earlier epochs leave two things behind, and neither is assumed harmless:
 
-- *Stale* messages. If an abstract state of an earlier epoch leads to an abstract state of this epoch, then all its
+- Stale messages. If an abstract state of an earlier epoch leads to an abstract state of this epoch, then all its
   messages are delivered to the nodes of the later state.
 - *Dormant* nodes, which have not entered this epoch. Dormant nodes that have the same key and look the same to every
-  property form a *class*. Abstract states store only one node of each class, its *example*, which can do whatever any
+  property form an equivalence class. Abstract states store only one example of each class, which can do whatever any
   node of the class can do.
 """
 

@@ -18,7 +18,7 @@ class AbstractEvaluator:
     """Evaluates one `always` or `sometimes` property on abstract states.
 
     An abstract state stands for every combination of one node per process. To evaluate fewer combinations, each
-    process's set of nodes is first reduced to its distinct *views*. A view is the part of a state that the property
+    process's set of nodes is first reduced to its distinct views. A *view* is the part of a state that the property
     reads (`Property.view`). Results are cached for the reduced sets.
     """
 

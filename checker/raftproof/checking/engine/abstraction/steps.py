@@ -1,7 +1,7 @@
 """Executes the steps of single processes, checks them, and stores their effects as numbers.
 
-Nodes that differ only by a permutation of the processes form an *orbit*. Steps are executed in only one node of each
-orbit, the *representative*, and their effects are permuted for the other nodes. `symmetry_check` verifies afterwards
+Nodes that differ only by a permutation of the processes form an orbit. Steps are executed in only one node of each
+orbit, the representative, and their effects are permuted for the other nodes. `symmetry_check` verifies afterwards
 that this shortcut was valid.
 """
 

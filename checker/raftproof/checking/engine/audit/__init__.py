@@ -1,5 +1,8 @@
-"""Looks for mistakes in a model that would make a verdict wrong or worthless.
+"""Looks for mistakes in a model that would make a verdict wrong or worthless. Read `determinism` first.
 
-`determinism` and `variables`: results that depend on more than the arguments. `orbits`: a wrong `permute`. `unused`:
-inputs and messages without any effect. `growth`: a network that grows without bound.
+- `determinism`: a function of the model returns different results for the same arguments.
+- `hidden_state`: the model keeps data in Python variables instead of its states.
+- `symmetry`: the processes are not as interchangeable as `System.permute` declares.
+- `unused`: some inputs or messages never have an effect.
+- `network_growth`: the number of messages in flight grows without bound.
 """

@@ -113,10 +113,10 @@ def namespaces_of(value: Any, seen: set[int], depth: int) -> Iterator[Namespace]
 
 
 def namespaces_of_classes(classes: tuple[type, ...], seen: set[int]) -> Iterator[Namespace]:
-    for each in classes:
-        if each is not object and id(each) not in seen and not is_standard(each):
-            seen.add(id(each))
-            yield Namespace(each, each.__name__)
+    for cls in classes:
+        if cls is not object and id(cls) not in seen and not is_standard(cls):
+            seen.add(id(cls))
+            yield Namespace(cls, cls.__name__)
 
 
 def namespaces_of_function(function: FunctionType) -> Iterator[Namespace]:

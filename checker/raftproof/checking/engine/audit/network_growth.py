@@ -19,14 +19,14 @@ from raftproof.model.networks import size
 
 STATES_FACTOR = 4
 MIN_STATES = 1_000
-"""A search *has grown* if its states exceed STATES_FACTOR * n + MIN_STATES, where n is the last recorded count."""
+"""The detector looks again once there are STATES_FACTOR * n + MIN_STATES states; n is the last recorded count."""
 
 LEVELS_FACTOR = 2
 MIN_LEVELS = 64
-"""It has also grown if its depth exceeds LEVELS_FACTOR * d + MIN_LEVELS, where d is the last recorded depth."""
+"""The detector also looks again beyond depth LEVELS_FACTOR * d + MIN_LEVELS, where d is the last recorded depth."""
 
-MAX_SUSPICIONS = 4
-"""After this number of growths without a new vector, no loop is needed as evidence."""
+MAX_FRUITLESS_GROWTHS = 4
+"""Once the search has grown this many times without finding a new vector, no loop is needed as evidence."""
 
 MAX_LOOPS = 300
 """The maximum number of loops to try in one path, shortest first."""
@@ -38,7 +38,7 @@ class GrowthDetector:
     def __init__(self, semantics: Semantics, limits: SearchLimits) -> None:
         self._semantics = semantics
         self._limits = limits
-        self._suspicions = 0
+        self._fruitless_growths = 0
         # The size of the search when it last grew, or found a new vector.
         self._vectors = 0
         self._states = 0
@@ -56,9 +56,9 @@ class GrowthDetector:
             states > STATES_FACTOR * self._states + MIN_STATES or depth > LEVELS_FACTOR * self._depth + MIN_LEVELS
         )
         if vectors != self._vectors:
-            self._suspicions = 0
+            self._fruitless_growths = 0
         elif has_grown:
-            self._suspicions += 1
+            self._fruitless_growths += 1
             if self._is_growing(path_to_fullest()):
                 self._warn(vectors)
         else:
@@ -79,7 +79,7 @@ class GrowthDetector:
         states = counterexample(self._semantics, "", events).states
         sizes = [size(self._semantics.system.network, state.network) for state in states]
         early_sizes = sizes[: len(sizes) * 3 // 4]
-        if self._suspicions >= MAX_SUSPICIONS and sizes[-1] > max(early_sizes, default=0):
+        if self._fruitless_growths >= MAX_FRUITLESS_GROWTHS and sizes[-1] > max(early_sizes, default=0):
             return True  # queues can grow without any loop
         for start, end in islice(_growing_loops(states, sizes), MAX_LOOPS):
             # Repeat the loop more often than there are messages, so that it cannot live on those sent before it.

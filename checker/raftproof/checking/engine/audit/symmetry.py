@@ -1,6 +1,6 @@
 """Verifies that a model is symmetric under every permutation, because the search tries only some of them.
 
-The *orbit* of a call is the set of its permutations. If each call of an orbit gives the permuted result under the
+The orbit of a call is the set of its permutations. If each call of an orbit gives the permuted result under the
 generators (a few permutations from which all others can be composed), it does so under all permutations. This costs as
 many calls as the orbit contains, often far fewer than there are permutations.
 """
@@ -33,7 +33,7 @@ def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers)
     orbits = Orbits(semantics, symmetry)
     orbits.verify_inputs(answers.inputs)
     orbits.verify_steps(answers.steps)
-    orbits.verify_constraint((each.pid, each.before, each.input, each.ghost) for each in answers.observations)
+    orbits.verify_constraint((call.pid, call.before, call.input, call.ghost) for call in answers.observations)
 
 
 class Orbits:
@@ -53,7 +53,9 @@ class Orbits:
 
     def verify_steps(self, calls: Iterable[Call]) -> None:
         # The constraint is shown only one of the steps that share a label, so their permutations must share one too.
-        labels: dict[tuple[Value, Permutation], Value] = {(None, each): None for each in self._symmetry.generators}
+        labels: dict[tuple[Value, Permutation], Value] = {
+            (None, generator): None for generator in self._symmetry.generators
+        }
         for (pid, before, input), first, permutation, second in self._permuted_calls(calls, self._step_and_label):
             step, label = first
             permuted, permuted_label = second

@@ -1,6 +1,6 @@
-"""The BFS (mode "bfs"): every state, breadth first.
+"""The BFS (mode "bfs"): visits every state, breadth first, in compiled code. Read `search` first.
 
-- `search`: the loop over levels, and the paths to violations. Start here.
+- `search`: the loop over levels, and the paths to violations.
 - `batches`: how threads share a level.
 - `kernels`: the inner loops, which compute successors and store the new ones.
 - `shards`: the set of visited states.

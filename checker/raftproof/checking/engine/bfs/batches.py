@@ -1,10 +1,10 @@
 """Batches of states, and the threads that process them.
 
-The search cuts each level into *batches*, and a batch into up to `CHUNKS` *chunks*. For each batch:
+The search cuts each level into batches, and a batch into up to `CHUNKS` chunks. For each batch:
 
-1. *Expand*: each chunk is the task of one thread, which writes its successors to the chunk's own buffer.
-2. *Absorb*: each shard of the visited states is the task of one thread, which takes its part of every buffer.
-3. *Resolve*: one thread computes the table entries that were missing (see `tables.miss_kernels`).
+1. One thread expands each chunk, and writes the successors of its states to the chunk's own buffer.
+2. One thread for each shard of the visited states absorbs that shard's new states from all buffers.
+3. A single thread resolves the cache misses, by computing the missing table entries (see `tables.miss_kernels`).
 4. The states that were deferred because of these entries are the next batch, until none is left.
 
 The numbers of chunks and shards are constants, and a shard reads the buffers in a fixed order. So the order of states,

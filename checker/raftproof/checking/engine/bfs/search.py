@@ -350,7 +350,7 @@ class BfsSearch:
         for stored in reversed(backwards[:-1]):
             wanted = self.state(stored)
             orbit = {self.symmetry.state(wanted, permutation) for permutation in self.symmetry.permutations}
-            successor = next(each for each in self.semantics.successors(current) if each.state in orbit)
+            successor = next(option for option in self.semantics.successors(current) if option.state in orbit)
             assert successor.state is not None
             events.append(successor.event)
             current = successor.state

@@ -1,1 +1,4 @@
-"""Random walks through systems that are too large to explore."""
+"""Random walks through systems that are too large to explore.
+
+Read `walks` first, which defines `simulate` and checks each step. `scheduler` chooses the events and the faults.
+"""

@@ -60,11 +60,11 @@ MAX_OLD = 1_000
 """Number of messages that a walk remembers on a network that never removes them."""
 
 MAX_TRIES = 60
-"""Number of impossible events to draw in a row before the walk ends."""
+"""A walk ends after drawing this many impossible events in a row."""
 
 
 class SwarmProfile(NamedTuple):
-    """Random parameters that distinguish one walk from another. The first three are as in `Faults`."""
+    """The random parameters of one walk. `Faults` describes the first three fields."""
 
     loss: float
     repeats: float
@@ -85,9 +85,9 @@ class ProposedEvent(NamedTuple):
 
 
 class MessagePool:
-    """The messages that a walk may deliver: waiting ones in sending order, and some old ones.
+    """The messages that a walk may deliver: those in flight, in the order of sending, and some old ones.
 
-    On a set, old messages can always be delivered again, and a lost message is simply an old one.
+    A duplicating network can always deliver an old message again, so a lost message simply counts as old.
     """
 
     def __init__(self, network: Network) -> None:
@@ -173,7 +173,7 @@ class Scheduler:
         return self._side is None or self._side[envelope.to] == self._side[envelope.sender]
 
     def _proposals(self) -> Iterator[ProposedEvent]:
-        """Yield candidate events. The caller takes the first possible one, so code after a `yield` means it was not."""
+        """Yield events to try. The code after each `yield` runs only if that event was impossible."""
         rng = self._rng
         pool = self._pool
         if pool.old and rng.chance(self._profile.repeats):

@@ -229,7 +229,7 @@ def simulate(
 
 
 def joined(earlier: Simulation, later: Simulation) -> Simulation:
-    """Return the result of two simulations as one; the earlier has found no violation."""
+    """Combine the results of two simulations. The earlier simulation must not have found a violation."""
     statistics = dict(earlier.statistics)
     for name, statistic in later.statistics.items():
         statistics[name] = statistics.get(name, WalkStatistic()).plus(statistic)

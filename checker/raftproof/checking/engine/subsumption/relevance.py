@@ -1,7 +1,7 @@
 """Finds the messages that can still matter to a process, such as those of its current ballot or a later one.
 
-A message is *relevant* to a node unless the process ignores it there, and in every node that it can reach from there.
-Only the steps that the search has taken so far are known, so the relevant messages grow until the search ends.
+A message no longer matters if its receiver ignores it in the current node, and in every node that it can reach from
+there. Only the steps that the search has taken so far are known, so the relevant messages grow until the search ends.
 """
 
 from collections import defaultdict

@@ -39,11 +39,11 @@ class BrokenInvariant(NamedTuple):
 
 
 class ViewTable:
-    """Stores the results of applying a property's view to all nodes, or to all ghosts. Both are called *items* here.
+    """Stores the results of applying a property's view to a list of items: either all nodes or all ghosts.
 
-    Two items have the same *signature* if their views are identical under every permutation. The property cannot tell
-    such items apart, so it is evaluated for only one of them. If the property has no view, each item serves as its own
-    view and signature.
+    The property cannot tell two items apart if their views are identical under every permutation. Such items form an
+    equivalence class, and the property is evaluated for only one of them. If the property has no view, each item is its
+    own view, and is alone in its class.
     """
 
     def __init__(self, value_of: Callable[[int], Value], view: Callable[[Any], Any] | None, permuted: Column) -> None:
@@ -52,8 +52,8 @@ class ViewTable:
         self._permuted = permuted  # [item, permutation] -> item; it grows with the search
         self._views: Interner[Any] = ExactInterner()
         self._view_numbers = Column()  # [item] -> number in `_views`
-        self._signatures: Interner[bytes] = Interner()
-        self._signature_numbers = Column()  # [item] -> number in `_signatures`
+        self._classes: Interner[bytes] = Interner()
+        self._class_numbers = Column()  # [item] -> number in `_classes`
 
     def catch_up(self) -> None:
         """Apply the view to the items that are new since the last call."""
@@ -66,11 +66,11 @@ class ViewTable:
             require_hashable(viewed, "the view of a property")
             self._view_numbers.append(self._views.number(viewed))
         for view_numbers in self._view_numbers.array[self._permuted.array[first:end]]:
-            self._signature_numbers.append(self._signatures.number(view_numbers.tobytes()))
+            self._class_numbers.append(self._classes.number(view_numbers.tobytes()))
 
-    def signatures(self, items: Array) -> Array:
-        signatures: Array = items if self._view is None else self._signature_numbers.array[items]
-        return signatures
+    def classes(self, items: Array) -> Array:
+        classes: Array = items if self._view is None else self._class_numbers.array[items]
+        return classes
 
     def value(self, item: int) -> Any:
         """Return the process state or ghost with this number, after the property's view function was applied to it."""
@@ -89,7 +89,7 @@ class ViewTable:
 class PropertyEvaluator:
     """One property of states, with the cached results of its predicate.
 
-    An *argument* is the part of a vector that one call reads: one node, two nodes, or all nodes and the ghost.
+    The argument of each call is a part of a vector: one node, two nodes, or all nodes and the ghost.
     """
 
     def __init__(self, checked: Property, tables: Tables) -> None:
@@ -98,7 +98,7 @@ class PropertyEvaluator:
         self.ghosts = ViewTable(lambda ghost: tables.ghosts.values[ghost], checked.ghost_view, tables.permuted_ghosts)
         self._tables = tables
         self._permutations = range(len(tables.symmetry.permutations))
-        self._evaluated: set[bytes] = set()  # the signatures of arguments
+        self._evaluated: set[bytes] = set()  # the classes of arguments
         self._results: dict[tuple[int, ...], bool] = {}  # the numbers of an argument's views -> result
         has_views = checked.view is not None or checked.ghost_view is not None
         self._reads_whole_rows = checked.over == "cluster" and not has_views and len(self._permutations) == 1
@@ -113,9 +113,9 @@ class PropertyEvaluator:
         self.states.catch_up()
         self.ghosts.catch_up()
         for arguments in self._arguments(rows):
-            signatures = self._signatures(arguments)
-            for position in first_occurrences(signatures):
-                key = signatures[position].tobytes()
+            classes = self._classes(arguments)
+            for position in first_occurrences(classes):
+                key = classes[position].tobytes()
                 if key not in self._evaluated:
                     self._evaluated.add(key)
                     if self._is_ever(wanted, arguments[position].tolist()):
@@ -154,11 +154,11 @@ class PropertyEvaluator:
             case "cluster":
                 yield rows
 
-    def _signatures(self, arguments: Array) -> Array:
+    def _classes(self, arguments: Array) -> Array:
         if self.property.over != "cluster":
-            return self.states.signatures(arguments)
-        of_nodes = self.states.signatures(arguments[:, :-1])
-        of_ghosts = self.ghosts.signatures(arguments[:, -1:])
+            return self.states.classes(arguments)
+        of_nodes = self.states.classes(arguments[:, :-1])
+        of_ghosts = self.ghosts.classes(arguments[:, -1:])
         return np.concatenate([of_nodes, of_ghosts], axis=1)
 
     def _permuted(self, argument: Sequence[int], permutation: int) -> list[int]:

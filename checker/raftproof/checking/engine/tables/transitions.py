@@ -4,10 +4,10 @@ The package's docstring defines node, message, step, ghost and label; `kernels.L
 
 A step enters the tables in three stages, each only when a search needs it:
 
-1. It is *executed* (`Tables.step`), and gets a number and a label.
+1. It is executed (`Tables.step`), and gets a number and a label.
 2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables._compute_ghost`).
-3. Once it is allowed somewhere, it is checked against the step properties, and its *outcome* gets numbers: the next
-   node and the sent messages (`Tables._compute_outcome`).
+3. Once it is allowed somewhere, it is checked against the step properties, and the next node and the sent messages get
+   numbers (`Tables._compute_outcome`).
 
 So a step that the constraint always forbids is never a violation, even if it raises, and the states after it never
 count.
@@ -16,7 +16,7 @@ With symmetry, every value is numbered together with all its permutations, so th
 The model's symmetry is not trusted: every step is executed again under some permutations
 (`Symmetry.tested_permutations`). If the results do not match, that is a ModelError.
 
-The first step with a label is its *example*. The constraint sees it in place of all other steps with that label.
+The constraint sees only the first step with each label, as an example of all steps with that label.
 """
 
 from collections.abc import Callable, Iterable
@@ -205,7 +205,7 @@ class Tables:
     def number_orbit(
         self, interner: Interner[T], permuted: Column, value: T, permute: Callable[[T, Permutation], T]
     ) -> None:
-        """Number a new value and all its permutations (its *orbit*), and append their rows to `permuted`."""
+        """Number a new value and all its permutations (its orbit), and append their rows to `permuted`."""
         first = len(interner)
         permutations = self.symmetry.permutations
         orbit = [interner.number(value)]  # permutation -> the number of the permuted value
@@ -326,7 +326,9 @@ class Tables:
         result = self.semantics.step(pid, before, input)
         if isinstance(result, Exception):
             return self._new_raising_step(node, input)
-        permuted = [self._verify_permuted(node, input, result, each) for each in self.symmetry.tested_permutations]
+        permuted = [
+            self._verify_permuted(node, input, result, permutation) for permutation in self.symmetry.tested_permutations
+        ]
         if result is None:
             return DISABLED
         copies = [ExecutedStep(pid, before, input, result), *permuted]

@@ -11,7 +11,7 @@ from raftproof.checking.raft.process import Crash, ModelNode, is_delivery
 from raftproof.checking.raft.property_views import is_leader
 
 MIN_SERVERS = 3
-"""Features meet only in a cluster of this size. In a smaller one, no voter can be left behind."""
+"""The smallest cluster in which a pair of features counts as covered. A smaller one can leave no voter behind."""
 
 
 class Feature(NamedTuple):
@@ -19,9 +19,9 @@ class Feature(NamedTuple):
 
     name: str
     needs: Mapping[str, Any]
-    """The least value of each bound that it needs; True for a flag."""
+    """The lowest value of each bound that enables the feature; True for a flag."""
     is_used: Callable[[ModelNode, Any], bool]
-    """Whether a step uses it, given the node before and the input."""
+    """Returns whether a step uses the feature, given the node before the step and the input."""
 
     def is_within(self, bounds: Bounds) -> bool:
         return all(getattr(bounds, name) >= least for name, least in self.needs.items())

@@ -16,7 +16,7 @@ from raftproof.checking.raft.process import Crash, ModelNode, RaftProcess, membe
 from raftproof.model import Deliver
 
 ROLES = (*(role.value for role in core.Role), "learner", "joining server", "outgoing voter", "removed server")
-"""The first are those of voters. For the others, see `role_of`."""
+"""The roles of voters, followed by the other roles that `role_of` distinguishes."""
 
 INPUTS = (*(kind.__name__ for kind in get_args(core.Input) if kind is not core.Receive), "Change", Crash.__name__)
 MESSAGES = tuple(kind.__name__ for kind in get_args(core.Message))
@@ -80,15 +80,15 @@ def write_among(voters: int) -> str:
 
 
 REASONS = {
-    role_gets(role, message, each.term): each.reason
-    for each in UNREACHABLE
-    for role, message in product(each.roles, each.messages)
+    role_gets(role, message, unreachable.term): unreachable.reason
+    for unreachable in UNREACHABLE
+    for role, message in product(unreachable.roles, unreachable.messages)
 }
 
-OF_ROLES = [role_gets(*each) for each in (*product(ROLES, INPUTS), *product(ROLES, MESSAGES, TERMS))]
+OF_ROLES = [role_gets(*combination) for combination in (*product(ROLES, INPUTS), *product(ROLES, MESSAGES, TERMS))]
 
 EXPECTED = {
-    "inputs by role and term": [each for each in OF_ROLES if each not in REASONS],
+    "inputs by role and term": [situation for situation in OF_ROLES if situation not in REASONS],
     "duplicated messages": [handled_twice(message) for message in MESSAGES],
     "pairs of features": [meeting(one.name, other.name) for one, other in PAIRS],
     "large clusters with a write": [write_among(voters) for voters in LARGE_CLUSTERS],
@@ -106,15 +106,15 @@ class SituationCount(NamedTuple):
 
 def count_situations(covered: Collection[object]) -> list[SituationCount]:
     return [
-        SituationCount(kind, len(expected), tuple(each for each in expected if each not in covered))
+        SituationCount(kind, len(expected), tuple(situation for situation in expected if situation not in covered))
         for kind, expected in EXPECTED.items()
     ]
 
 
 def situations_of(bounds: Bounds, inputs: Mapping[ModelNode, Sequence[Any]], is_exhaustive: bool) -> Iterator[str]:
-    """Yield the situations of an exploration, given the inputs that each node got.
+    """Yield the situations that an exploration has covered, given the inputs that each node received.
 
-    Features meet only in an exhaustive one, which has their events in every order.
+    A pair of features counts only in an exhaustive exploration, which tries their events in every order.
     """
     for node, given in inputs.items():
         role = role_of(node.server, bounds)

@@ -47,7 +47,7 @@ OPTIONS = {
     r"heartbeat": "--heartbeats 1",
     r"reject|conflict|log_matches": "--terms 3",
 }
-"""The options that lead to a part of the core, by the words in its source. The first match counts."""
+"""The options to suggest for uncovered code, by a pattern that its source matches. The first match counts."""
 
 
 class UncoveredRule(NamedTuple):
@@ -58,16 +58,16 @@ class UncoveredRule(NamedTuple):
     line: int
     is_whole_rule: bool
     options: str
-    """The options of a check that lead there; empty if none are known."""
+    """The command-line options that would make a check run this code; empty if none are known."""
 
     @property
     def is_own(self) -> bool:
-        """Whether the rule is a changed one; only these have the name of their class."""
+        """Whether a variant has changed this rule. Only the name of a changed rule includes its class."""
         return "." in self.rule
 
 
 class Coverage(NamedTuple):
-    """Numbers of rules and statements, without `raise`, and the parts that never ran."""
+    """How many rules and statements a check has run, and which it has missed. `raise` statements do not count."""
 
     rules: int
     rules_run: int
@@ -159,7 +159,7 @@ def missing_branches(file: str, report: dict[str, Any]) -> Iterator[tuple[int, s
 
 def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple[str, str, dict[str, Any]]]:
     """Yield the file, the name and the report of each rule in use. A changed rule has the name of its class, too."""
-    classes = {each.__name__ for each in variant.__mro__}
+    classes = {cls.__name__ for cls in variant.__mro__}
     for module, file in source_files(variant).items():
         taken = [(source, target) for name, source, target in arcs if name == module]
         reports = reports_of_core(file, frozenset(taken)) if module in CORE else reports_of_functions(file, taken)
@@ -193,11 +193,11 @@ def reports_of_functions(file: str, taken: list[tuple[int, int]], *excluded: str
 def source_files(variant: type[Raft]) -> dict[str, str]:
     """Return the files of a variant, its bases and the core, by module. Workers may have them in other directories."""
     files = {name: str(Path(inspect.getfile(module)).resolve()) for name, module in CORE.items()}
-    for each in variant.__mro__:
+    for cls in variant.__mro__:
         with suppress(TypeError, OSError):  # a class without a source file
-            file = Path(inspect.getsourcefile(each) or "")
+            file = Path(inspect.getsourcefile(cls) or "")
             if file.is_file():
-                files[each.__module__] = str(file.resolve())
+                files[cls.__module__] = str(file.resolve())
     return files
 
 
@@ -216,7 +216,7 @@ def new_measurement(files: Iterable[str], *excluded: str) -> Iterator["coverage.
 
 
 def options_for(words: str, bounds: Bounds | None) -> str:
-    """Return the options for a part of the source that the bounds lack."""
+    """Return the options that would cover a piece of source code, except those that the bounds already include."""
     options = next((options for pattern, options in OPTIONS.items() if re.search(pattern, words.lower())), "")
     if bounds is None:
         return ""

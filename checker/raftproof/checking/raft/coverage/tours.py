@@ -1,10 +1,11 @@
-"""The suite's *tours*: long fixed runs that reach situations too deep for an exhaustive exploration.
+"""The suite's tours: long scripted runs that reach situations too deep for an exhaustive exploration.
 
 In each state of a tour, each server gets every input, and every message that was sent to it so far
 (`raftproof.checking.engine.tour`). So a tour only has to get a message sent, and its receiver into a role.
 
-In the tour of a role, one server is the *subject*. It follows in term 1 and leads in term 2, so that it is sent every
-kind of message. Then it takes the role, and is cut off while the others go on. Finally, it learns their terms.
+Each role has a tour that leads one server into that role. This server follows in term 1 and leads in term 2, so that it
+is sent every kind of message. Then it takes the role, and is cut off while the others go on. Finally, it learns their
+terms.
 """
 
 from collections.abc import Callable
@@ -46,7 +47,7 @@ FIXED = Bounds(
     forwarding=True,
     pre_vote=True,
 )
-"""More of each event than a tour takes, so that a detour may always take another."""
+"""These bounds allow more events of each kind than a tour takes, so that they never forbid a detour."""
 
 GROWING = replace(FIXED, spares=1, learners=True)
 REPLACING = replace(FIXED, spares=1, joint=True, replacements_only=True)
@@ -70,14 +71,14 @@ class RaftTour(NamedTuple):
 # The parts that the tours of all roles share
 
 
-def repeat_requests(run: MacroStepRun, subject: int, among: Group) -> None:
-    """Deliver the subject's old requests to s0 again, so that each kind of response exists in the term of s0."""
+def repeat_requests(run: MacroStepRun, tested: int, among: Group) -> None:
+    """Deliver the tested server's old requests to s0 again, so that each kind of response exists in the term of s0."""
     for kind in REQUESTS:
-        run.deliver(run.messages(kind, subject, 0)[:1], among)
+        run.deliver(run.messages(kind, tested, 0)[:1], among)
 
 
 def ask_for_pre_votes(run: MacroStepRun, pid: int) -> None:
-    """Let a server ask, to which only s0 answers. No term changes."""
+    """Let a server ask for pre-votes. Only s0 answers, so no term changes."""
     if run.bounds.pre_vote:
         run.campaign(pid, (0, SPARE) if pid == SPARE else (0,))  # the spare may count that pre-vote: it needs two
 
@@ -88,44 +89,44 @@ def begin(run: MacroStepRun, among: Group) -> None:
     run.compact(0)
 
 
-def follow_then_lead(run: MacroStepRun, subject: int) -> None:
-    """Let the subject follow s0, and take over from it in term 2, against the rival s1. Only s0 follows it."""
-    pair = (0, subject)
+def follow_then_lead(run: MacroStepRun, tested: int) -> None:
+    """Let the tested server follow s0, and take over from it in term 2, against the rival s1. Only s0 follows it."""
+    pair = (0, tested)
     run.heartbeat(0, pair)
-    run.read(subject, pair)
-    run.give(0, core.TransferLeadership(subject))
-    ask_for_pre_votes(run, subject)
+    run.read(tested, pair)
+    run.give(0, core.TransferLeadership(tested))
+    ask_for_pre_votes(run, tested)
     run.campaign(1, VOTERS, PRE_VOTING)
-    run.give(0, core.TransferLeadership(subject), (0, 2, subject), VOTING)
-    run.heartbeat(subject, pair)
+    run.give(0, core.TransferLeadership(tested), (0, 2, tested), VOTING)
+    run.heartbeat(tested, pair)
     run.read(0, pair)
-    run.write(0, (subject,))
-    run.write(subject)
-    run.read(subject)
+    run.write(0, (tested,))
+    run.write(tested)
+    run.read(tested)
     ask_for_pre_votes(run, 1)
-    repeat_requests(run, subject, ())
+    repeat_requests(run, tested, ())
 
 
-def go_on_without(run: MacroStepRun, subject: int, terms: int = 2) -> None:
-    """Let s0 lead some more terms. In each, the subject is sent all kinds of messages, and gets none."""
-    others = [pid for pid in VOTERS if pid != subject]
+def go_on_without(run: MacroStepRun, tested: int, terms: int = 2) -> None:
+    """Let s0 lead some more terms. In each, the tested server is sent all kinds of messages, and gets none."""
+    others = [pid for pid in VOTERS if pid != tested]
     for _ in range(terms):
         run.elect(0, others)
         run.compact(0)
-        repeat_requests(run, subject, others)
+        repeat_requests(run, tested, others)
     ask_for_pre_votes(run, 1)
 
 
-def learn_terms(run: MacroStepRun, subject: int, campaigns: bool = False) -> None:
-    """Tell the subject each term that it has missed, by a refused vote. Then let it restart, and catch up."""
-    for refusal in run.messages(core.RequestVoteResponse, 0, subject):
+def learn_terms(run: MacroStepRun, tested: int, campaigns: bool = False) -> None:
+    """Tell the tested server each term that it has missed, by a refused vote. Then let it restart, and catch up."""
+    for refusal in run.messages(core.RequestVoteResponse, 0, tested):
         message: Any = refusal.message
-        if message.term > run.server(subject).current_term:
+        if message.term > run.server(tested).current_term:
             run.deliver([refusal])
             if campaigns:
-                run.campaign(subject)
-    run.give(subject, Crash())
-    run.heartbeat(0, (0, subject))
+                run.campaign(tested)
+    run.give(tested, Crash())
+    run.heartbeat(0, (0, tested))
 
 
 # The roles
@@ -257,13 +258,13 @@ def repeat_changes(run: MacroStepRun) -> None:
 # The same roles with a stale log, between rivals
 
 
-def stay_behind(run: MacroStepRun, subject: int) -> None:
-    """The others overwrite the subject's last entries. Then its vote decides between s0 and s1, and it catches up."""
-    run.compact(subject)
-    go_on_without(run, subject)
+def stay_behind(run: MacroStepRun, tested: int) -> None:
+    """Overwrite the tested server's last entries. Then let its vote decide between s0 and s1, and let it catch up."""
+    run.compact(tested)
+    go_on_without(run, tested)
     run.campaign(1)
-    run.campaign(0, (0, 2, subject))
-    run.heartbeat(0, (*VOTERS, subject))
+    run.campaign(0, (0, 2, tested))
+    run.heartbeat(0, (*VOTERS, tested))
 
 
 def stale_leaver(change: core.Change | core.JointChange, run: MacroStepRun) -> None:

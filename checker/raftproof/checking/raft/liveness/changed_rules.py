@@ -43,7 +43,7 @@ class RuleEffect(NamedTuple):
     names: tuple[str, ...]
     """The responsible methods or attributes."""
     actual: str
-    """What the server does, such as "sends no RequestVoteResponse to s1". The parts that agree are left out."""
+    """What the server does, such as "sends no RequestVoteResponse to s1". The parts that agree are omitted."""
     expected: str
     """What the server does under the standard rules."""
 

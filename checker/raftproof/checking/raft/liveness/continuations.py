@@ -12,7 +12,10 @@ from raftproof.common.wording import listed
 from raftspec import properties
 
 CONTINUING_PROPERTIES = (properties.LIVENESS.name, properties.RECOVERY.name)
-"""The first line of their explanations is a summary, and the other lines describe the run that is stuck."""
+"""The properties that start their own runs from each explored state.
+
+The first line of their explanations is a summary, and the other lines describe the run that is stuck.
+"""
 
 
 def lifted_restrictions(bounds: Bounds, checked: Collection[str]) -> dict[str, Any] | None:

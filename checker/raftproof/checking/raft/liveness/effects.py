@@ -1,4 +1,4 @@
-"""Decide whether changed rules or timers have had an effect. Keeping notes in fields of their own is not one."""
+"""Decide whether changed rules or timers have had an effect. Merely updating a custom field does not count."""
 
 from msgspec import Struct
 

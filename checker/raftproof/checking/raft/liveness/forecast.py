@@ -111,7 +111,7 @@ class Forecast(NamedTuple):
 
     @property
     def recovers(self) -> bool:
-        """Whether writes are eventually possible for good."""
+        """Whether writes eventually resume and never stop again."""
         return len(self.times) == len(self.runs) if self.exact_mean is None else self.exact_mean < math.inf
 
     @property

@@ -1,8 +1,9 @@
 """The Markov chain of a cluster under a lasting fault: all outcomes of all random timeouts, with their probabilities.
 
-A run ends up in a *closed set*: a group of states that it never leaves, and visits again and again. The cluster has
-recovered in a state from which it can reach only available states. If a closed set contains an unavailable state, the
-outages never end. Otherwise the expected time until recovery is the solution of a system of linear equations.
+A run ends up in a closed communicating class: a group of states that it never leaves, and visits again and again. The
+cluster has recovered in a state from which it can reach only available states. If such a class contains an unavailable
+state, the outages never end. Otherwise the expected time until recovery is the solution of a system of linear
+equations.
 """
 
 import math

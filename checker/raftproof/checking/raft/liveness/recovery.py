@@ -1,7 +1,7 @@
 """Recovery: while a fault lasts, a fully connected quorum soon commits writes again, and keeps committing.
 
 It is not enough that some order of timeouts commits a write. The real timers must bring such an order about, while
-the other servers may still interfere. `cluster` defines the model.
+the other servers may still interfere. `timed_cluster` defines the model.
 """
 
 from collections.abc import Collection, Hashable

@@ -1,7 +1,8 @@
 """Try lasting faults in the states of an exploration, and find one from which the cluster does not recover in time.
 
-An exploration has far more states than can be timed, so each *kind* of state is tried once: see `kind_of_state`. The
-faults and the draws for a state depend on that state alone, so a saved counterexample can be replayed.
+An exploration has far more states than can be timed, so only one of several similar states is tried: see
+`kind_of_state`. The faults and the draws for a state depend on that state alone, so a saved counterexample can be
+replayed.
 """
 
 import math
@@ -24,7 +25,7 @@ MAX_EXPECTED_TIMEOUTS = 20
 """The greatest expected recovery time that is accepted, in election timeouts."""
 
 MAX_EXPECTED_TIMEOUTS_WITH_PAUSES = 50
-"""The same if processes pause, which they do for up to three quarters of the time."""
+"""The greatest accepted recovery time if processes pause, which they do for up to three quarters of the time."""
 
 HORIZON_IN_LIMITS = 15
 """A run is stuck if it takes this many times the limit. A cluster within the limit practically never takes so long."""

@@ -1,8 +1,8 @@
 """Explains a run that makes no progress: the steps before its loop, the loop, and the changed rules involved.
 
 A stuck run need not repeat a state, because terms can grow and timeouts can be random. So the steps are grouped into
-*episodes*, each a timeout or a request with all the messages that follow from it, and episodes are compared by their
-*shape*: who sends which type of message to whom, regardless of terms and indexes.
+episodes. An *episode* is a timeout or a request, with all the messages that follow from it. Episodes are compared only
+by who sends which type of message to whom, regardless of terms and indexes.
 """
 
 from collections import Counter, defaultdict, deque
@@ -112,7 +112,7 @@ def is_refusal(message: core.Message) -> bool:
     return not getattr(message, "success", getattr(message, "vote_granted", True))
 
 
-def step_shape(step: TakenStep) -> Hashable:
+def step_pattern(step: TakenStep) -> Hashable:
     before, input, (after, _), _ = step
     cause = (input.sender, type(input.message)) if isinstance(input, core.Receive) else type(input)
     sent = frozenset((send.to, type(send.message), is_refusal(send.message)) for send in sends_in(step))
@@ -120,56 +120,56 @@ def step_shape(step: TakenStep) -> Hashable:
     return before.id, cause, getattr(input, "change", None), after.role, sent, grows
 
 
-def episode_shape(episode: Episode) -> Hashable:
-    return frozenset(map(step_shape, episode))
+def message_pattern(episode: Episode) -> Hashable:
+    return frozenset(map(step_pattern, episode))
 
 
 def periodic_episodes(episodes: Sequence[Episode]) -> Ending | None:
     """Return the loop whose repetitions cover the longest end of the run."""
-    shapes = [episode_shape(episode) for episode in episodes]
+    patterns = [message_pattern(episode) for episode in episodes]
     loops = []
-    for period in range(1, len(shapes) // 2 + 1):
-        start = len(shapes) - period
-        while start and shapes[start - 1] == shapes[start - 1 + period]:
+    for period in range(1, len(patterns) // 2 + 1):
+        start = len(patterns) - period
+        while start and patterns[start - 1] == patterns[start - 1 + period]:
             start -= 1
-        if len(shapes) - start >= 2 * period:
+        if len(patterns) - start >= 2 * period:
             loops.append((start, period))
     if not loops:
         return None
     start, period = min(loops)
     first, second = episodes[start : start + period], episodes[start + period : start + 2 * period]
     growth = highest_term(second) - highest_term(first)
-    if first != second and len(shapes) - start >= 3 * period:
-        start += period  # the first pass can still differ from the later ones in details that shapes ignore
+    if first != second and len(patterns) - start >= 3 * period:
+        start += period  # the first pass can still differ from the later ones in details that patterns ignore
     terms = f", and the term grows by {growth} each time" if growth > 0 else ""
-    title = f"This loop repeats ({(len(shapes) - start) // period} times in this run){terms}:"
+    title = f"This loop repeats ({(len(patterns) - start) // period} times in this run){terms}:"
     return Ending(start, title, [("", episode) for episode in episodes[start : start + period]])
 
 
 def recurring_episodes(episodes: Sequence[Episode]) -> Ending | None:
     """Return examples of the episodes that still recur in the second half of the run."""
-    shapes = [episode_shape(episode) for episode in episodes]
-    counts = Counter(shapes)
+    patterns = [message_pattern(episode) for episode in episodes]
+    counts = Counter(patterns)
     late: dict[Hashable, int] = {}
-    for position in range(len(shapes) // 2, len(shapes)):
-        if counts[shapes[position]] > 1:
-            late.setdefault(shapes[position], position)
+    for position in range(len(patterns) // 2, len(patterns)):
+        if counts[patterns[position]] > 1:
+            late.setdefault(patterns[position], position)
     if not late:
         return None
     # Frequent heartbeats must not crowd out elections, so the types of input take turns.
     ranks = {}
     seen: Counter[Hashable] = Counter()
-    for shape in sorted(late, key=lambda shape: -counts[shape]):
-        first = episodes[late[shape]][0]
+    for pattern in sorted(late, key=lambda pattern: -counts[pattern]):
+        first = episodes[late[pattern]][0]
         keys = ((first.before.id, type(first.input)), type(first.input))
-        ranks[late[shape]] = [seen[key] for key in keys]
+        ranks[late[pattern]] = [seen[key] for key in keys]
         seen.update(keys)
     shown = sorted(sorted(ranks, key=ranks.__getitem__)[:MAX_SHOWN_EPISODES])
-    start = min(map(shapes.index, late))
+    start = min(map(patterns.index, late))
     low, high = highest_term(episodes[: start + 1]), highest_term(episodes)
     terms = f", while the term grows from {low} to {high}" if high > low else ""
     omitted = f" ({len(shown)} of {len(late)} patterns are shown)" if len(late) > len(shown) else ""
-    examples = [(f"{counts[shapes[position]]:,} times: ", episodes[position]) for position in shown]
+    examples = [(f"{counts[patterns[position]]:,} times: ", episodes[position]) for position in shown]
     return Ending(start, f"This repeats{terms}{omitted}:", examples)
 
 
@@ -177,11 +177,11 @@ def endless_exchange(episodes: Sequence[Episode]) -> Ending | None:
     """Return the steps that recur within one episode, if its messages never stop."""
     for position, episode in enumerate(episodes):
         if len(episode) >= ENDLESS_STEPS:
-            late = set(map(step_shape, episode[len(episode) // 2 :]))
-            start = max(index for index, step in enumerate(episode) if not index or step_shape(step) not in late)
+            late = set(map(step_pattern, episode[len(episode) // 2 :]))
+            start = max(index for index, step in enumerate(episode) if not index or step_pattern(step) not in late)
             examples: dict[Hashable, TakenStep] = {}
             for step in episode[start + 1 :]:
-                examples.setdefault(step_shape(step), step)
+                examples.setdefault(step_pattern(step), step)
             title = f"This exchange repeats without any timeout ({len(episode):,} steps in this run):"
             return Ending(position + 1, title, [("", list(examples.values()))])
     return None

@@ -83,7 +83,7 @@ class NonRaisingServer(RaftProcess):
 
 
 class Survivor(NonRaisingServer):
-    """A server after the failure, or FAILED. `bounds` are those of the run before."""
+    """The process of a server after the failure. `bounds` are the bounds of the run before the failure."""
 
     def inputs(self, node: ModelNode | None) -> Iterable[ModelInput]:
         if node is FAILED:

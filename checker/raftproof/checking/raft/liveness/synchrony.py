@@ -373,7 +373,7 @@ class RecordingCluster(SynchronousCluster):
     def stuck_run(self) -> list[TakenStep]:
         """Return the steps that lead to the round in which the cluster got stuck, followed by that round's steps.
 
-        Several requests are tried from the same state, so some recorded rounds are side branches. They are left out.
+        Several requests are tried from the same state, so some recorded rounds are side branches. They are omitted.
         """
         path = self._rounds[-1:]
         for earlier in reversed(self._rounds[:-1]):

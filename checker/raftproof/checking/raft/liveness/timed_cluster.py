@@ -1,6 +1,6 @@
 """A cluster of the real core and the real timers, under a lasting fault.
 
-Time passes in *ticks* of one heartbeat interval. Messages arrive in order and within the tick in which they were sent,
+Time passes in ticks of one heartbeat interval. Messages arrive in order and within the tick in which they were sent,
 unless their receiver is slow or paused. Disks take no time. A client gives each new leader a few writes.
 """
 

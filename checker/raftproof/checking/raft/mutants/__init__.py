@@ -1,4 +1,7 @@
-"""Mutants: bugs from real Raft implementations, each as one changed rule, and harmless changes that must pass."""
+"""Mutants: bugs from real Raft implementations, each as one changed rule, and harmless changes that must pass.
+
+Read `catalogue` first, which defines how a mutant is declared. The other modules contain the mutants, by topic.
+"""
 
 # The modules fill the catalogue, in this order.
 from raftproof.checking.raft.mutants import safety  # noqa: F401  # isort: skip

@@ -63,7 +63,9 @@ class KeepsRanking(Raft):
         after, outputs = super().handle(state, input)
         if after.ranking:
             held = self.index_held_by_quorum(after)
-            after = replace(after, ranking=tuple(each for each in after.ranking if after.match_index[each] > held))
+            after = replace(
+                after, ranking=tuple(ranked for ranked in after.ranking if after.match_index[ranked] > held)
+            )
         return core.Step(after, outputs)
 
 
@@ -80,7 +82,7 @@ class RankingGoesStale(KeepsRanking):
         ranking = leader.ranking
         held = leader.match_index
         if follower not in ranking and follower in self.configuration(leader).all_voters:
-            place = max((at + 1 for at, each in enumerate(ranking) if held[each] >= held[follower]), default=0)
+            place = max((at + 1 for at, ranked in enumerate(ranking) if held[ranked] >= held[follower]), default=0)
             ranking = (*ranking[:place], follower, *ranking[place:])
         return super().replicating_to(replace(leader, ranking=ranking), follower)
 

@@ -1,7 +1,9 @@
 """The properties that the model checker checks for Raft. `raftspec.properties` names and defines them.
 
+Read `invariants` first.
+
 - `invariants`: predicates on the cluster and its history, such as Election Safety.
-- `refinement`: every step is a sequence of actions of the specification.
+- `refinement`: every step is a sequence of actions of the specification. `reads` checks the same for reads.
 - `contract`: the outputs of every step are those that the driver needs.
 - `derived_state`: a server derives the same configuration from its log as it would after a restart.
 - `reachability`: situations that a check must reach.
@@ -34,7 +36,7 @@ ABOUT_MAJORITIES = {
     properties.REFINES_THE_SPECIFICATION.name,
     properties.NO_DISRUPTIVE_ELECTION.name,
 }
-"""These count majorities themselves, so they would object to other quorums that are safe."""
+"""The properties that count majorities themselves, and would therefore reject custom quorums that are safe."""
 
 
 def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple[Property, ...]:
@@ -54,7 +56,7 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
         most important one.
 
     Examples:
-        >>> [each.name for each in safety(Bounds(servers=5))][:3]
+        >>> [checked.name for checked in safety(Bounds(servers=5))][:3]
         ['Election Safety', 'Log Matching', 'Leader Completeness']
     """
     quorums = flexible_quorums(variant or Raft)
@@ -66,7 +68,7 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
         *contract_properties(bounds),
         *([derived_state_property(bounds, variant)] if variant else []),
     )
-    return tuple(each for each in every if not (bounds.has_custom_quorums and each.name in ABOUT_MAJORITIES))
+    return tuple(checked for checked in every if not (bounds.has_custom_quorums and checked.name in ABOUT_MAJORITIES))
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
@@ -103,12 +105,14 @@ def raft_properties(bounds: Bounds, variant: type[Raft] | None = None) -> tuple[
         property "Linearizable Reads" is omitted, because nothing could violate it.
 
     Examples:
-        >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]
+        >>> names = [checked.name for checked in raft_properties(Bounds(crashes=1))]
         >>> "A server restarts after a vote" in names, "Linearizable Reads" in names
         (True, False)
     """
     checked = [
-        each for each in safety(bounds, variant) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name
+        checked
+        for checked in safety(bounds, variant)
+        if bounds.reads or checked.name != properties.LINEARIZABLE_READS.name
     ]
     situations = (*REACHABILITY, *reachability_of_changes(bounds.servers))
-    return (*checked, *(each.property for each in situations if each.possible(bounds)))
+    return (*checked, *(situation.property for situation in situations if situation.possible(bounds)))

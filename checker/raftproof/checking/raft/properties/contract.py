@@ -1,6 +1,6 @@
 """The core's contract with its driver, beyond the specification: outputs, timers, requests and limits.
 
-Each *clause* of the contract is a function that yields the ways in which one step violates it. `CLAUSES` maps the
+Each clause of the contract is a function that yields the ways in which one step violates it. `CLAUSES` maps the
 descriptions in `raftspec.properties` to these functions. The clauses never call the rules under test, because a changed
 rule would always agree with itself.
 """

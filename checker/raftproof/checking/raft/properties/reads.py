@@ -5,7 +5,7 @@ For other implementations, only the answers are checked: see `raftproof.judging.
 The core numbers its rounds of heartbeats, but the specification does not. The refinement mapping says that a server has
 sent the specification's `read_ack` for a pending read if it has answered that read's round or a later one. This mapping
 is correct if each read starts a new round, a follower echoes only the round that it has received, and a leader counts
-only answers from its own term. These three rules are checked here, too.
+only answers from its own term. These three conditions are checked here, too.
 """
 
 from collections.abc import Iterator

@@ -37,7 +37,7 @@ from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 CONTINUATIONS = 300
 LEADERSHIPS = 3
-"""The length of a continuation."""
+"""The length of a continuation, as the number of attempts to elect a new leader."""
 
 LIVENESS_CONTINUATIONS = 20
 """The number of short continuations that are checked for liveness, which is slow."""
@@ -46,7 +46,7 @@ MORE_EVENTS = {"terms": 6, "writes": 3, "reads": 5, "crashes": 2, "heartbeats": 
 """How much each bound grows."""
 
 MORE_IF_ANY = {"compactions": 2, "changes": 2, "transfers": 1}
-"""The same for events that would only distract if the deviation was found without them."""
+"""How much these bounds grow, unless they are 0: events that the deviation did not need would only distract."""
 
 KINDS: Sequence[type] = (
     core.ClientRequest,
@@ -59,7 +59,7 @@ KINDS: Sequence[type] = (
     CrashWithin,
     HearsLeader,
 )
-"""The inputs between elections. In place of an impossible one, an old message arrives."""
+"""The kinds of input that occur between elections. If an input is impossible, an old message arrives instead."""
 
 
 class Consequence(NamedTuple):
@@ -90,8 +90,11 @@ def kind_of_deviation(explanation: str | None) -> str:
 
 
 def tolerating(checked: Property, known: Collection[KnownDeviation], servers: int) -> Property:
-    """Return the refinement without the deviations known for this cluster size. Other properties stay as they are."""
-    kinds = {each.kind for each in known if each.servers == servers}
+    """Make the refinement property ignore the deviations that are known for this cluster size.
+
+    Other properties are returned unchanged.
+    """
+    kinds = {deviation.kind for deviation in known if deviation.servers == servers}
     if checked.name != NAME or not kinds:
         return checked
 
@@ -102,7 +105,7 @@ def tolerating(checked: Property, known: Collection[KnownDeviation], servers: in
 
 
 def enlarged(bounds: Bounds) -> Bounds:
-    """Return bounds that contain these, in which any server may be elected and all links work."""
+    """Return larger bounds for the continuations, in which any server may be elected and all links work."""
     more = MORE_EVENTS | {name: count for name, count in MORE_IF_ANY.items() if getattr(bounds, name)}
     counts: dict[str, Any] = {name: min(getattr(bounds, name) + count, MAX_COUNT) for name, count in more.items()}
     return replace(bounds, candidates={}, cut=(), **counts)
@@ -130,11 +133,13 @@ def consequence_of(
     """
     larger = enlarged(bounds)
     # A clause of the contract or a stale configuration would also end the search before any harm is done.
-    left_out = {NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
-    of_bounds = {each.name for each in raft_properties(bounds, variant) if each.kind is PropertyKind.ALWAYS}
+    skipped = {NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
+    of_bounds = {checked.name for checked in raft_properties(bounds, variant) if checked.kind is PropertyKind.ALWAYS}
     wants_all = of_bounds <= set(names)  # the larger bounds have reads, and so one more property
     properties = [
-        each for each in safety(larger, variant) if (wants_all or each.name in names) and each.name not in left_out
+        checked
+        for checked in safety(larger, variant)
+        if (wants_all or checked.name in names) and checked.name not in skipped
     ]
     semantics = Semantics(raft_system(larger, variant), MAX_CACHED)
     searches = [(Monitor(properties), CONTINUATIONS, LEADERSHIPS)]
@@ -164,7 +169,7 @@ class Continuation(RandomRun):
         self._suspects = [kind for event in deviation if (kind := kind_of_input(event.input)) in KINDS]
 
     def go_on(self, leaderships: int) -> None:
-        """Deviate, and let the leaders of that moment work. Then elect others."""
+        """Replay the deviation, let the current leaders handle some inputs, and then elect other leaders."""
         self._deviate(is_interrupted=leaderships > 0 and self._rng.chance(0.5))
         self._work()
         for _ in range(leaderships):
@@ -182,7 +187,7 @@ class Continuation(RandomRun):
         for position, event in enumerate(self._deviation):
             if position == interruption:
                 waiting = self._deviation[position:] if rng.chance(0.5) else [event]
-                self._commit_without({each.pid for each in waiting})
+                self._commit_without({event.pid for event in waiting})
             is_varied = varies and kind_of_input(event.input) is core.Change
             taken = (None if is_varied else self.take(event)) or self._take_similar(event)
         if taken and rng.chance(0.5):  # a wrong message does harm only if it arrives
@@ -192,7 +197,7 @@ class Continuation(RandomRun):
         """Take the last message of the same type on the same link, or any input of the same kind."""
         if event.envelope:
             to, sender, message = event.envelope
-            similar = [Event.delivery(each) for each in self.messages(type(message), sender, to)[-1:]]
+            similar = [Event.delivery(envelope) for envelope in self.messages(type(message), sender, to)[-1:]]
         else:
             similar = [Event(event.pid, input) for input in self._inputs(event.pid, kind_of_input(event.input))]
         return self.take(self._rng.one_of(similar)) if similar else None

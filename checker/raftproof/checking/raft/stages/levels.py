@@ -18,7 +18,10 @@ SMALLER_LEVELS = (
     {"terms": 1, "writes": 1, "crashes": 1},
     {"terms": 2, "writes": 1, "crashes": 1},
 )
-"""The number of servers never grows: a smaller cluster has other quorums, so its violations may not carry over."""
+"""The ceilings on the bounds of each smaller level.
+
+All levels have the same servers, because a smaller cluster has other quorums, so its violations may not carry over.
+"""
 
 
 def smaller_levels(full: Bounds, fixed: Collection[str], only: Sequence[str]) -> list[Bounds]:

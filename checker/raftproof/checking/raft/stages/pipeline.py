@@ -1,14 +1,14 @@
 """The stages that every check of Raft goes through, from its bounds to its verdict.
 
-`raftproof check`, the suite, `raftproof mutants` and `check_raft` all take this route. So does the safety check of each
-row of `raftproof fault-tolerance`, although its cells list their states with the engine directly.
+`raftproof check`, the suite, `raftproof mutants` and `check_raft` all use this pipeline. So does the safety check of
+each row of `raftproof fault-tolerance`, although its cells list their states with the engine directly.
 
 Each stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
    bounds is a *level*. The check ends when it finds a violation, or reaches any limit other than the depth limit.
-2. **Cases** (`run_cases`). A large level is divided into *cases*, which run on workers. Each case fixes the terms in
-   which some events occur. A case that runs out of memory is divided again.
+2. **Cases** (`run_cases`). A large level is divided into independent parts, which run on workers. Each *case* fixes the
+   terms in which some events occur. A case that runs out of memory is divided again.
 3. **Deviations** (`check_case`). A *deviation* is a step that the specification forbids. If the search finds one,
    random runs continue from that step to look for a violation. If they find none, the case is searched again without
    the refinement property.

@@ -1,8 +1,10 @@
-"""The default suite of `raftproof check`: `explorations` defines it, `runs` executes it, and `results` sums it up.
+"""The suite of small explorations that `raftproof check` runs if it is given no bounds.
 
-`selection` finds explorations by name.
-For changed rules, `rule_comparison` finds out where they differ, `ordering` chooses the explorations that run early,
-and `sampling` adds random runs.
+Read `explorations` first, which defines the suite. `selection` finds explorations by name, `runner` executes them, and
+`results` combines their results.
+
+For changed rules, `rule_comparison` finds out where they differ from the standard rules, `ordering` chooses the
+explorations that run early, and `sampling` adds random runs.
 """
 
 from raftproof.checking.raft.suite.explorations import BY_HAND, SAMPLED, SUITE, Exploration

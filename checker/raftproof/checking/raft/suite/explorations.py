@@ -72,7 +72,7 @@ S0_LEADS = {1: 0}
 S0_THEN_S1 = {1: 0, 2: 1}
 
 ONE_CRASH = Bounds(crashes=1, saved_commits=True, lost_entries=True)
-"""With all that a driver may have saved, or not yet written."""
+"""The bounds for one crash, including the variations in what a driver has saved or has not written yet."""
 
 PROMOTION = Bounds(
     writes=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
@@ -289,7 +289,7 @@ def pairs_within(bounds: Bounds) -> set[tuple[str, str]]:
 
 
 def for_missing_pairs(given: Sequence[Exploration]) -> Iterator[Exploration]:
-    """Yield explorations for the pairs of features that meet in none of the given ones."""
+    """Yield explorations for the pairs of features that none of the given explorations covers."""
     met = {pair for exploration in given for pair in pairs_within(exploration.bounds)}
     derived = {(one.name, other.name): bounds_for(one, other) for one, other in PAIRS}
     # Those with the most pairs come first, because they contain others.
@@ -330,7 +330,7 @@ def for_tour(name: str) -> Exploration:
 
 
 QUICK = 10
-"""The first explorations by hand find the common bugs, with shorter counterexamples than a tour."""
+"""The first hand-written explorations find the common bugs, with shorter counterexamples than a tour."""
 
 SUITE = (
     *BY_HAND[:QUICK],

@@ -59,5 +59,5 @@ def without_difference_property(result: Result) -> Result:
 
     One exploration of the suite with a witness for it is enough, so the others are not vacuous without it.
     """
-    properties = tuple(each for each in result.properties if each.name != DIFFERS)
+    properties = tuple(checked for checked in result.properties if checked.name != DIFFERS)
     return replace(result, properties=properties)

@@ -186,9 +186,10 @@ class SuiteRun:
     has_gaps: bool = True
 
     def deviations_known_at(self, position: int) -> list[KnownDeviation]:
-        """Return the deviations from the regular waves before that of a position.
+        """Return the deviations that the exploration at a position may ignore, because earlier waves followed them up.
 
-        An exploration that has merely run early excuses no other, in which the same deviation might do harm.
+        Only the regular order counts. If a later exploration has merely run early, its deviations are not ignored,
+        because they might do harm in this exploration.
         """
         start = max(end for end in (0, *WAVE_ENDS) if end <= position)
         return sorted({deviation for found_at, deviation in self.deviations.items() if found_at < start})
@@ -196,7 +197,7 @@ class SuiteRun:
     def problem_of(self, part: Exploration, known: Collection[KnownDeviation]) -> RaftCheck:
         names = tuple(name for name in part.properties if name in self.only or not self.only)
         # Each sampled run draws its own size.
-        relevant = tuple(each for each in known if part.seeds or each.servers == part.bounds.servers)
+        relevant = tuple(deviation for deviation in known if part.seeds or deviation.servers == part.bounds.servers)
         common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": relevant}
         if part.seeds:  # they cannot make up for changed rules that no exploration has executed
             return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
@@ -210,7 +211,9 @@ class SuiteRun:
         if result.deviation:
             kind = kind_of_deviation(result.deviation.explanation)
             self.deviations[position] = KnownDeviation(kind, result.bounds["servers"])
-        self.has_differed |= any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties)
+        self.has_differed |= any(
+            checked.name == DIFFERS and checked.verdict == "holds" for checked in result.properties
+        )
         if self.has_gaps and not result.arcs <= self.arcs:
             self.arcs |= result.arcs
             self.has_gaps = bool(coverage_of(self.arcs, variant_named(self.variant)).gaps)

@@ -23,10 +23,10 @@ def select_explorations(
     or for a property that none of the explorations checks.
     """
     available = [*SUITE, *SAMPLED] if has_changed_rules or names else SUITE
-    known = [each.name for each in available]
+    known = [part.name for part in available]
     names = [known_name("exploration", name, known, "raftproof check --list prints all names") for name in names]
-    named = [each for each in available if each.name in names or not names]
-    chosen = [each for each in named if not properties or {*each.properties, *each.must_reach} & {*properties}]
+    named = [part for part in available if part.name in names or not names]
+    chosen = [part for part in named if not properties or {*part.properties, *part.must_reach} & {*properties}]
     checked = {name for exploration in chosen for name in (*exploration.properties, *exploration.must_reach)}
     if unchecked := [name for name in properties if name not in checked]:
         raise UsageError(f"none of these explorations checks {', '.join(unchecked)}: see raftproof check --list")

@@ -29,7 +29,7 @@ def levels_title(plan: Sequence[RaftCheck]) -> str:
     if estimate_seconds(plan[-1]) > LONG_S:
         lines += wrapped(LONG_CHECK)
     if len(plan) > 1:
-        lines += wrapped(f"The check starts small, and reaches these bounds in {len(plan)} stages:")
+        lines += wrapped(f"The check starts small, and reaches these bounds in {len(plan)} passes:")
     return "\n".join(lines)
 
 
