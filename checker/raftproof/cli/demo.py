@@ -72,7 +72,7 @@ class Section(NamedTuple):
     exit_code: int
 
 
-def demo(workers: o.WorkersOption = None) -> int:
+def demo(workers: int | None = o.WORKERS) -> int:
     """Show in under a minute how raftproof checks, proves and judges Raft.
 
     The demo first explores every behaviour of a five-server and a three-server cluster, with two terms and any number

@@ -3,7 +3,6 @@
 import re
 from collections import Counter
 from pathlib import Path
-from typing import Annotated
 
 import typer
 
@@ -23,12 +22,10 @@ MAX_FOUND_PAGES = 10
 
 
 def docs(
-    page: Annotated[
-        str | None, o.argument("[PAGE]", "The page to print, such as guides/adapter. [default: list all pages]")
-    ] = None,
-    search: Annotated[
-        str | None, o.OUTPUT.option("TEXT", "List the pages that contain TEXT most often, ignoring case.")
-    ] = None,
+    page: str | None = o.argument(
+        "[PAGE]", "The page to print, such as guides/adapter. [default: list all pages]", default=None
+    ),
+    search: str | None = o.OUTPUT.option("TEXT", "List the pages that contain TEXT most often, ignoring case."),
 ) -> int:
     """List the documentation pages, or print one as Markdown, wrapped to the terminal's width.
 

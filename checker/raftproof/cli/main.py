@@ -16,6 +16,7 @@ from typer.core import TyperCommand
 from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
 from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
+from raftproof.cli.records import expand_record
 from raftproof.cli.terminal import escaping_output
 from raftproof.common.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
 from raftproof.common.version import __version__
@@ -171,7 +172,7 @@ def parser_of(command: Command) -> CommandParser:
 @cache  # building a parser takes longer than many commands, and a program may call `main` repeatedly
 def build_parser(name: str, function: Callable[..., int]) -> CommandParser:
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
-    app.command(name, cls=CommandParser, context_settings={"help_option_names": HELP_OPTIONS})(function)
+    app.command(name, cls=CommandParser, context_settings={"help_option_names": HELP_OPTIONS})(expand_record(function))
     parser = typer.main.get_command(app)
     assert isinstance(parser, CommandParser)
     return parser
@@ -199,10 +200,10 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
 
 
 def is_exploration_option(option: str) -> bool:
-    from raftproof.cli.check.bounds import BOUND_OPTIONS  # it loads the model, which most commands do not need
+    from raftproof.cli.check.bounds import BOUND_NAMES  # it loads the model, which most commands do not need
 
     name = option.removeprefix("--").removeprefix("no-").replace("-", "_")
-    return name in (*BOUND_OPTIONS, "candidates", "cut", "exploration", "max_states")
+    return name in (*BOUND_NAMES, "candidates", "cut", "exploration", "max_states")
 
 
 def prepare_own_process(arguments: Sequence[str]) -> None:

@@ -3,9 +3,8 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from pathlib import Path
 from random import SystemRandom
-from typing import Annotated, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import typer
 
@@ -13,22 +12,22 @@ from raftproof.common.errors import UsageError, missing_extra
 
 
 class OptionGroup(NamedTuple):
-    """A heading in the help. Groups appear in the order of their first options in the signature of a command."""
+    """A heading in the help. Groups appear in the order in which a command declares their first options."""
 
     title: str
 
-    def option(self, metavar: str, text: str, *names: str) -> Any:
-        """Declare an option with a value. By default, its name is that of the parameter."""
-        return typer.Option(*names, help=text, metavar=metavar, rich_help_panel=self.title)
+    def option(self, metavar: str, text: str, *names: str, default: object = None) -> Any:
+        """Declare an option with a value. Without `names`, it is named after its field. `default=...` requires it."""
+        return typer.Option(default, *names, help=text, metavar=metavar, rich_help_panel=self.title)
 
-    def flag(self, text: str, *names: str) -> Any:
-        """Declare an option without a value. With the name of the parameter, it also has a negation --no-NAME."""
-        return typer.Option(*names, help=text, rich_help_panel=self.title)
+    def flag(self, text: str, *names: str, default: bool | None = False) -> Any:
+        """Declare an option without a value. Without `names`, the field NAME becomes both --NAME and --no-NAME."""
+        return typer.Option(default, *names, help=text, rich_help_panel=self.title)
 
 
-def argument(metavar: str, text: str) -> Any:
-    """Declare a positional argument."""
-    return typer.Argument(metavar=metavar, help=text)
+def argument(metavar: str, text: str, default: object = ...) -> Any:
+    """Declare a positional argument, which is required unless it has a default."""
+    return typer.Argument(default, metavar=metavar, help=text)
 
 
 SUBJECT = OptionGroup("Rules and properties")
@@ -42,51 +41,26 @@ LIMITS = OptionGroup("Limits")
 PARALLEL = OptionGroup("Parallel work")
 OUTPUT = OptionGroup("Output")
 
-CandidatesOption = Annotated[
-    str | None,
-    CLUSTER.option(
-        "TERM:SERVER,...",
-        "Choose which server may start an election in a term. For example, 1:2 lets only server 2 start an election "
-        "in term 1.",
-    ),
-]
-MutantOption = Annotated[str | None, SUBJECT.option("NAME", "Inject a known bug from `raftproof mutants --list`.")]
-MODEL_HELP = (
+MUTANT = SUBJECT.option("NAME", "Inject a known bug from `raftproof mutants --list`.")
+SET = SUBJECT.option("NAME=VALUE", "Change a constant in the model file, such as N=4. May be repeated.", "--set")
+MODEL = argument(
+    "[MODEL]",
     "A Python file, such as lock.py, that defines your own model to use instead of Raft. If the file defines several "
-    "systems, write lock.py:NAME to choose one."
+    "systems, write lock.py:NAME to choose one.",
+    default=None,
 )
-SetOption = Annotated[
-    list[str] | None,
-    SUBJECT.option("NAME=VALUE", "Change a constant in the model file, such as N=4. May be repeated.", "--set"),
-]
-ModelArgument = Annotated[str | None, typer.Argument(metavar="[MODEL]", help=MODEL_HELP)]
-RulesOption = Annotated[
-    str | None,
-    SUBJECT.option("FILE:CLASS", "Use your subclass of Raft, such as my_rules.py:MyRaft or my_rules:MyRaft."),
-]
-PropertyOption = Annotated[
-    list[str] | None, SUBJECT.option("NAME", "Check only this property. May be repeated.", "--property")
-]
-MaxSecondsOption = Annotated[float | None, LIMITS.option("SECONDS", "Stop after this many seconds.")]
-WorkersOption = Annotated[int | None, PARALLEL.option("N", "Use N cores of this machine. [default: all]")]
-RayOption = Annotated[
-    str | None,
-    PARALLEL.option(
-        "ADDRESS",
-        "Distribute the work over a Ray cluster. ADDRESS is HOST:PORT, `auto` to find a running Ray cluster, or "
-        "`local[:WORKERS]` to start one on this machine.",
-    ),
-]
-JsonOption = Annotated[
-    str | None,
-    OUTPUT.option("FILE", 'Write the result to FILE as JSON. If FILE is "-", print the JSON instead of the report.'),
-]
-VerboseOption = Annotated[bool, OUTPUT.flag("Print the full report instead of a summary.", "-v", "--verbose")]
-SaveOption = Annotated[
-    Path | None, OUTPUT.option("DIR", "Save counterexamples in DIR, so that you can view or replay them later.")
-]
-
-SEED_HELP = "Seed for the random choices. [default: random]"
+RULES = SUBJECT.option("FILE:CLASS", "Use your subclass of Raft, such as my_rules.py:MyRaft or my_rules:MyRaft.")
+PROPERTY = SUBJECT.option("NAME", "Check only this property. May be repeated.", "--property")
+MAX_SECONDS = LIMITS.option("SECONDS", "Stop after this many seconds.")
+WORKERS = PARALLEL.option("N", "Use N cores of this machine. [default: all]")
+RAY = PARALLEL.option(
+    "ADDRESS",
+    "Distribute the work over a Ray cluster. ADDRESS is HOST:PORT, `auto` to find a running Ray cluster, or "
+    "`local[:WORKERS]` to start one on this machine.",
+)
+JSON = OUTPUT.option("FILE", 'Write the result to FILE as JSON. If FILE is "-", print the JSON instead of the report.')
+VERBOSE = OUTPUT.flag("Print the full report instead of a summary.", "-v", "--verbose")
+SAVE = OUTPUT.option("DIR", "Save counterexamples in DIR, so that you can view or replay them later.")
 
 BYTES_BY_UNIT = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
 

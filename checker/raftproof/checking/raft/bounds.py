@@ -6,7 +6,7 @@ To add a bound:
    older counterexample files get the default.
 2. If it is a number, add it to RANGES. Add any restriction on combinations to `choice_faults`.
 3. Show it in `Bounds.in_words`.
-4. Add its option to BOUND_OPTIONS in `raftproof.cli.check.bounds`.
+4. Add its option to `BoundOptions` in `raftproof.cli.check.bounds`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
    `term_by_term.py` must limit the same events, or exclude the bound in `suits_terms`.
 6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then

@@ -2,14 +2,13 @@
 
 import gc
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import asdict
 from pathlib import Path
 
 import typer
 
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.cli.check.bounds import named_bounds, refuse_options
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
@@ -30,7 +29,7 @@ from raftproof.oracle.errors import InconclusiveError
 
 NOT_FOR_ADAPTERS = {
     ("model", "settings", "rules", "mutant"): "which checks the adapter's library instead",
-    ("only",): "which checks all safety properties; for liveness, use raftproof judge adapter",
+    ("properties",): "which checks all safety properties; for liveness, use raftproof judge adapter",
     ("cases", "checkpoint", "ray"): "whose search cannot be split",
     ("graph", "graph_max_states"): "which draws no graph; to browse the states, use raftproof explorer --adapter",
     OF_OUR_CORE: "because it applies only to raftproof's own Raft",
@@ -38,25 +37,17 @@ NOT_FOR_ADAPTERS = {
 """The parameters of `check` that --adapter refuses, with the end of the error message."""
 
 
-def check_library(
-    context: typer.Context,
-    command: str,
-    bounds: Bounds,
-    options: CheckOptions,
-    explorations: Sequence[str],
-    allow: Sequence[str],
-    list_only: bool,
-) -> int:
+def check_library(command: str, bounds: Bounds, options: CheckOptions) -> int:
     """Explore the bounds if the command line names any, or else built-in explorations. Return the exit code."""
     for names, reason in NOT_FOR_ADAPTERS.items():
-        refuse_options(context, names, f"--adapter, {reason}")
+        options.refuse(names, f"--adapter, {reason}")
     if options.mode == "variables":
         raise UsageError("--mode variables cannot be combined with --adapter: omit the mode")
-    if list_only:
+    if options.list_only:
         typer.echo("\n".join(list_explorations(command)))
         return SUCCESS
     gc.enable()  # `check` turns the collector off for our own model, but each replay leaves cycles behind
-    named = named_bounds(context)
+    named = options.named_bounds
 
     def announce(summary: ExplorationSummary) -> None:
         if not named:
@@ -66,9 +57,9 @@ def check_library(
         result = check_adapter(
             command,
             bounds if named else None,
-            explorations=explorations,
+            explorations=options.exploration or (),
             network=bounds.network if "network" in named else None,
-            allow=allow,
+            allow=options.allow or (),
             mode=options.mode,
             symmetry=options.symmetry,
             progress=progress,

@@ -115,7 +115,7 @@ def simulate_command(bounds: Bounds, options: CheckOptions) -> str:
 
 def narrowing_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
     """Return the commands to try after the search by terms has left the `bounds` undecided."""
-    exact = replace(options, mode=EXACT_MODE)
+    exact = replace(options, mode_name=EXACT_MODE)
     counts = {name: getattr(bounds, name) for name in UNCOUNTED}
     more_events: dict[str, Any] = {name: min(count + 1, MAX_COUNT) for name, count in counts.items() if count}
     return [

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 from itertools import count
-from typing import Annotated
+from pathlib import Path
 
 import typer
 
@@ -19,25 +19,20 @@ from raftproof.cli.progress import status_on_stderr
 from raftproof.common.files import require_directory, require_writable
 from raftproof.common.tasks import Tasks, tasks_on
 
-NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default: all]")
-
 
 def mutants(
-    names: Annotated[list[str] | None, NAMES] = None,
-    list_only: Annotated[
-        bool,
-        o.OUTPUT.flag(
-            "List the mutants instead of checking them. A mutant is a version of Raft with a deliberate bug. The list "
-            "describes each bug and where it comes from.",
-            "--list",
-        ),
-    ] = False,
-    rules: o.RulesOption = None,
-    workers: o.WorkersOption = None,
-    ray: o.RayOption = None,
-    json: o.JsonOption = None,
-    save: o.SaveOption = None,
-    verbose: o.VerboseOption = False,
+    names: list[str] | None = o.argument("[NAME...]", "The mutants to check. [default: all]", default=None),
+    list_only: bool = o.OUTPUT.flag(
+        "List the mutants instead of checking them. A mutant is a version of Raft with a deliberate bug. The list "
+        "describes each bug and where it comes from.",
+        "--list",
+    ),
+    rules: str | None = o.RULES,
+    workers: int | None = o.WORKERS,
+    ray: str | None = o.RAY,
+    json: str | None = o.JSON,
+    save: Path | None = o.SAVE,
+    verbose: bool = o.VERBOSE,
 ) -> int:
     """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
 

@@ -1,7 +1,6 @@
 """`raftproof replay`: execute a saved counterexample again."""
 
 from pathlib import Path
-from typing import Annotated
 
 import typer
 
@@ -13,10 +12,11 @@ from raftproof.cli.exits import exit_code
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import printable
 
-FILE = typer.Argument(metavar="FILE", help="A JSON file that `check`, `simulate` or `mutants` wrote with --save.")
 
-
-def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
+def replay(
+    file: Path = o.argument("FILE", "A JSON file that `check`, `simulate` or `mutants` wrote with --save."),
+    rules: str | None = o.RULES,
+) -> int:
     """Run a saved counterexample again, for example to see whether a change has fixed the bug.
 
     If a `judge` command saved the file, use that command's --replay option instead, because the replay needs the

@@ -2,9 +2,10 @@
 
 import sys
 from contextlib import redirect_stdout
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Any
 
 import typer
 
@@ -15,7 +16,7 @@ from raftproof.checking.raft.simulation import SHARES, WalkRecorder, budgets
 from raftproof.checking.raft.walks import RaftWalks
 from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.bounds import BoundOptions, bound_defaults
 from raftproof.cli.check.model_report import model_report
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_report
@@ -36,32 +37,35 @@ FOR_MODELS = {"model", "settings", "only", "seed", "steps", "walks", "max_second
 
 WALKS = o.OptionGroup("Walks")
 
-WALK_COUNT = WALKS.option("N", f"Number of random walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]")
-TRACE = o.OUTPUT.option(
-    "FILE", "Write the first random walk to FILE, as a trace that `raftproof judge trace` can read."
-)
+
+@dataclass(frozen=True)
+class SimulateOptions(BoundOptions):
+    """The options of `simulate`."""
+
+    DEFAULTS = bound_defaults(servers=5, batch=2, **dict.fromkeys(SHARES))  # None: in proportion to --steps
+
+    model: str | None = o.MODEL
+    rules: str | None = o.RULES
+    mutant: str | None = o.MUTANT
+    only: list[str] | None = o.PROPERTY
+    settings: list[str] | None = o.SET
+    seed: int | None = WALKS.option("N", "Seed for the random choices. [default: random]")
+    steps: int = WALKS.option("N", "Maximum number of steps in a walk.", default=1_000)
+    walks: int | None = WALKS.option(
+        "N", f"Number of random walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]"
+    )
+    max_seconds: float | None = o.MAX_SECONDS
+    workers: int | None = o.WORKERS
+    ray: str | None = o.RAY
+    verbose: bool = o.VERBOSE
+    json: str | None = o.JSON
+    save: Path | None = o.SAVE
+    trace: Path | None = o.OUTPUT.option(
+        "FILE", "Write the first random walk to FILE, as a trace that `raftproof judge trace` can read."
+    )
 
 
-@with_bounds({"servers": 5, "batch": 2, **dict.fromkeys(SHARES)})
-def simulate(
-    context: typer.Context,
-    model: o.ModelArgument = None,
-    rules: o.RulesOption = None,
-    mutant: o.MutantOption = None,
-    only: o.PropertyOption = None,
-    settings: o.SetOption = None,
-    seed: Annotated[int | None, WALKS.option("N", o.SEED_HELP)] = None,
-    steps: Annotated[int, WALKS.option("N", "Maximum number of steps in a walk.")] = 1_000,
-    walks: Annotated[int | None, WALK_COUNT] = None,
-    max_seconds: o.MaxSecondsOption = None,
-    workers: o.WorkersOption = None,
-    ray: o.RayOption = None,
-    verbose: o.VerboseOption = False,
-    json: o.JsonOption = None,
-    save: o.SaveOption = None,
-    trace: Annotated[Path | None, TRACE] = None,
-    **bound_options: Any,
-) -> int:
+def simulate(options: SimulateOptions) -> int:
     """Check Raft's properties on random walks through the states of a large cluster.
 
     A walk is one random run of the cluster. It can involve many servers, terms and crashes, as well as partitions and
@@ -88,51 +92,50 @@ def simulate(
       raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate my_model.py:WRONG
     """
-    seed = o.seed_or_random(seed)
-    if walks is None:
-        walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1))
-    require_writable(json, trace)
-    require_directory(save, "--save")
-    if model is not None:
-        refuse_for_model(context, FOR_MODELS)
-        loaded = load_model(model, settings or ())
-        walked = simulate_model(loaded, only, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
+    seed = o.seed_or_random(options.seed)
+    walks = max(1, DEFAULT_TOTAL_STEPS // max(options.steps, 1)) if options.walks is None else options.walks
+    require_writable(options.json, options.trace)
+    require_directory(options.save, "--save")
+    if options.model is not None:
+        options.refuse_for_model(FOR_MODELS)
+        loaded = load_model(options.model, options.settings or ())
+        walked = simulate_model(loaded, options, seed, walks)
         code = exit_code(walked.conclusion)
-        print_report(model_report(loaded, walked, save, verbose), json)
+        print_report(model_report(loaded, walked, options.save, options.verbose), options.json)
         return code
-    if settings:
+    if options.settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
-    variant = variant_name(mutant, rules)
+    variant = variant_name(options.mutant, options.rules)
     variant_class = variant_named(variant)
-    given = {name: value for name, value in bound_options.items() if value is not None}
-    bounds = parse_bounds({**budgets(steps), **given})
-    simulation = RaftWalks(bounds, variant, only, steps, max_seconds)
+    bounds = options.parse_bounds(**budgets(options.steps))
+    simulation = RaftWalks(bounds, variant, options.only, options.steps, options.max_seconds)
     simulation.validate(seed, walks)
 
     source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
-    recorder = WalkRecorder(bounds, variant_class, source) if trace else None
+    recorder = WalkRecorder(bounds, variant_class, source) if options.trace else None
     with (
         progress_on_stderr("simulate", walk_progress) as progress,
-        tasks_on(workers, ray, partial(code_of, rules)) as tasks,
+        tasks_on(options.workers, options.ray, partial(code_of, options.rules)) as tasks,
     ):
         result = simulation.run(seed, walks, tasks, progress, recorder)
     code = exit_code(result.conclusion)
-    if recorder and trace:
-        write_file(trace, json_lines(recorder.lines))
-    print_report(result_report(result, bounds, ReportOptions(variant, save, verbose)), json)
+    if recorder and options.trace:
+        write_file(options.trace, json_lines(recorder.lines))
+    print_report(result_report(result, bounds, ReportOptions(variant, options.save, options.verbose)), options.json)
     return code
 
 
-def simulate_model(model: ModelFile, only: list[str] | None, **walks: Any) -> engine.Simulation:
+def simulate_model(model: ModelFile, options: SimulateOptions, seed: int, walks: int) -> engine.Simulation:
     """Take random walks through a user-defined model."""
-    properties = select_properties(model.properties, only)
+    properties = select_properties(model.properties, options.only)
     undecidable = [each.name for each in properties if each.kind.needs_all_states]
     # The engine refuses such a property if the user asks for it, or if nothing else would be left to check.
-    if undecidable and not only and len(undecidable) < len(properties):
+    if undecidable and not options.only and len(undecidable) < len(properties):
         typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `raftproof check` can decide", err=True)
         properties = [each for each in properties if each.name not in undecidable]
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
-        return engine.simulate(model.system, properties, progress=progress, **walks)
+        limits: dict[str, Any] = {"steps": options.steps, "walks": walks, "max_seconds": options.max_seconds}
+        return engine.simulate(model.system, properties, seed=seed, progress=progress, **limits)
 
 
 def walk_progress(progress: SearchProgress) -> str:

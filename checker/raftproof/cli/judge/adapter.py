@@ -1,11 +1,9 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
 import shlex
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any
-
-import typer
 
 from raftproof.checking.raft.rules import variant_name, variant_options
 from raftproof.cli import options as o
@@ -13,9 +11,10 @@ from raftproof.cli.check.bounds import parse_network
 from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
-from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
+from raftproof.cli.judge.options import ALLOW, JUDGING, NETWORK
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.imports import interpreter_command
 from raftproof.common.wording import counted
@@ -32,79 +31,71 @@ REFERENCE_ADAPTER = "raftproof.judging.adapter.reference"
 
 CONFLICTS = {"replay": ["effort", "only", "servers", "seed", "network", "coverage"]}
 
-COMMAND = typer.Argument(
-    metavar="COMMAND",
-    help="The command that starts the adapter; see `raftproof new adapter` and `raftproof docs guides/adapter`.",
-)
-RULES = SUITE.option(
-    "FILE:CLASS", "Test your Python subclass of Raft, such as my_rules.py:MyRaft, instead of an adapter."
-)
-EFFORT = SUITE.option(
-    "FACTOR",
-    "Multiply the amount of testing by FACTOR, such as 0.1 or 10. It counts steps, not time.",
-)
-ONLY = SUITE.option(
-    "METHOD",
-    f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, and "
-    "`scripts` plays classic Raft scenarios. `random` and `ticks` inject random faults; `ticks` also runs the "
-    "library's own timers.",
-)
-SERVERS = SUITE.option("N", "Test only clusters that start with N servers. [default: 1 to 7]")
-SEED = SUITE.option("N", "The random seed. With the same seed and saved corpus, raftproof sends the same requests.")
-BASELINE = JUDGING.option(
-    "FILE",
-    "Fail only for new findings, and not for the known ones that FILE lists; see `raftproof docs guides/baseline`.",
-)
-WRITE_BASELINE = JUDGING.option(
-    "FILE",
-    "Add this run's findings to FILE. Review the file, and then pass it to --baseline.",
-    "--write-baseline",
-)
-PRINT_PROMISES = JUDGING.flag(
-    "Print the duties that the library has always met, to paste into the adapter's promises.", "--print-promises"
-)
-SAVE = o.OUTPUT.option(
-    "DIR",
-    "Save an HTML report here, and a file for each finding. The next run with this folder first replays these "
-    "findings, and then continues the search.",
-)
-COVERAGE = o.OUTPUT.option(
-    "PACKAGE",
-    "Report which code in this Python package never ran (repeatable). For a Go library, build the adapter with "
-    "`go build -cover` instead.",
-)
-TIMEOUT = o.LIMITS.option(
-    "SECONDS",
-    "How long to wait for each response from the adapter. Time that the adapter spends waiting for a CPU does not "
-    "count.",
-)
+
+@dataclass(frozen=True)
+class AdapterOptions(OptionsRecord):
+    """The options of `judge adapter`."""
+
+    command: str | None = o.argument(
+        "COMMAND",
+        "The command that starts the adapter; see `raftproof new adapter` and `raftproof docs guides/adapter`.",
+        default=None,
+    )
+    fail_fast: bool = f.FAIL_FAST
+    effort: float = SUITE.option(
+        "FACTOR", "Multiply the amount of testing by FACTOR, such as 0.1 or 10. It counts steps, not time.", default=1.0
+    )
+    only: list[str] | None = SUITE.option(
+        "METHOD",
+        f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, and "
+        "`scripts` plays classic Raft scenarios. `random` and `ticks` inject random faults; `ticks` also runs the "
+        "library's own timers.",
+    )
+    servers: int | None = SUITE.option("N", "Test only clusters that start with N servers. [default: 1 to 7]")
+    seed: int = SUITE.option(
+        "N", "The random seed. With the same seed and saved corpus, raftproof sends the same requests.", default=0
+    )
+    replay: Path | None = f.REPLAY
+    rules: str | None = SUITE.option(
+        "FILE:CLASS", "Test your Python subclass of Raft, such as my_rules.py:MyRaft, instead of an adapter."
+    )
+    baseline: Path | None = JUDGING.option(
+        "FILE",
+        "Fail only for new findings, and not for the known ones that FILE lists; see `raftproof docs guides/baseline`.",
+    )
+    new_baseline: Path | None = JUDGING.option(
+        "FILE", "Add this run's findings to FILE. Review the file, and then pass it to --baseline.", "--write-baseline"
+    )
+    allow: list[str] | None = ALLOW
+    print_promises: bool = JUDGING.flag(
+        "Print the duties that the library has always met, to paste into the adapter's promises.", "--print-promises"
+    )
+    network: str | None = NETWORK
+    save: Path | None = o.OUTPUT.option(
+        "DIR",
+        "Save an HTML report here, and a file for each finding. The next run with this folder first replays these "
+        "findings, and then continues the search.",
+    )
+    json: str | None = o.JSON
+    junit: Path | None = f.JUNIT
+    verbose: bool = o.VERBOSE
+    coverage: list[str] | None = o.OUTPUT.option(
+        "PACKAGE",
+        "Report which code in this Python package never ran (repeatable). For a Go library, build the adapter with `go "
+        "build -cover` instead.",
+    )
+    max_seconds: float | None = o.MAX_SECONDS
+    timeout: float = o.LIMITS.option(
+        "SECONDS",
+        "How long to wait for each response from the adapter. Time that the adapter spends waiting for a CPU does not "
+        "count.",
+        default=RESPONSE_TIMEOUT_S,
+    )
+    workers: int | None = o.WORKERS
+    ray: str | None = o.RAY
 
 
-def adapter(
-    context: typer.Context,
-    command: Annotated[str | None, COMMAND] = None,
-    fail_fast: f.FailFastOption = False,
-    effort: Annotated[float, EFFORT] = 1.0,
-    only: Annotated[list[str] | None, ONLY] = None,
-    servers: Annotated[int | None, SERVERS] = None,
-    seed: Annotated[int, SEED] = 0,
-    replay: f.ReplayOption = None,
-    rules: Annotated[str | None, RULES] = None,
-    baseline: Annotated[Path | None, BASELINE] = None,
-    new_baseline: Annotated[Path | None, WRITE_BASELINE] = None,
-    allow: AllowOption = None,
-    print_promises: Annotated[bool, PRINT_PROMISES] = False,
-    network: NetworkOption = None,
-    save: Annotated[Path | None, SAVE] = None,
-    json: o.JsonOption = None,
-    junit: f.JunitOption = None,
-    verbose: o.VerboseOption = False,
-    coverage: Annotated[list[str] | None, COVERAGE] = None,
-    max_seconds: o.MaxSecondsOption = None,
-    timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
-    workers: o.WorkersOption = None,
-    ray: o.RayOption = None,
-) -> int:
+def adapter(options: AdapterOptions) -> int:
     """Test another Raft library under faults, through an adapter, and list its bugs.
 
     An adapter is a small program that runs your library's servers, and lets raftproof control them through requests on
@@ -138,62 +129,37 @@ def adapter(
       raftproof judge adapter ./adapter --baseline baseline.toml --junit raft.xml
       raftproof judge adapter "python -m raftproof.judging.adapter.reference --mutant commit-old-terms"
     """
-    program = adapter_command(command, rules)
-    f.require_no_conflicts(f.given_options(context), CONFLICTS)
-    prepare_outputs(save, replay, json, junit, new_baseline)
-    if replay is not None:
-        judgement = replay_schedule(program, replay, baseline=baseline, allow=allow or (), timeout=timeout)
+    program = adapter_command(options.command, options.rules)
+    f.require_no_conflicts(options, CONFLICTS)
+    files = {"--json": options.json, "--junit": options.junit, "--write-baseline": options.new_baseline}
+    f.require_outputs(options.save, options.replay, files)
+    if options.new_baseline and options.new_baseline.is_file():
+        read_baseline(options.new_baseline)  # refuse an invalid file before the long run
+    f.keep_findings_on_sigterm()
+    if options.replay is not None:
+        judgement = replay_schedule(program, options.replay, **options.keywords_for(replay_schedule))
     else:
-        with status_on_stderr("judge adapter") as status:
-            judgement = judge_adapter(
-                program,
-                effort=effort,
-                seed=seed,
-                servers=servers,
-                only=only or (),
-                network=parse_network(network) if network else None,
-                baseline=baseline,
-                allow=allow or (),
-                coverage=coverage or (),
-                earlier=save,
-                fail_fast=fail_fast,
-                max_seconds=max_seconds,
-                timeout=timeout,
-                workers=workers,
-                ray=ray,
-                progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
-                **(corpus_arguments(save / CORPUS_NAME) if save else {}),
-            )
+        judgement = run_suite(program, options)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     code = USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
-    write_reports(judgement, save, json, junit, verbose)
-    if new_baseline:
-        print_text(extend_baseline(program, judgement, new_baseline, timeout), json)
-    if print_promises:
-        print_text(promises_text(judgement), json)
+    f.print_reports(adapter_report(judgement), options.save, options.json, options.junit, options.verbose)
+    if options.save and judgement.corpus:
+        write_corpus(judgement.corpus, options.save / CORPUS_NAME)
+    if options.new_baseline:
+        print_text(extend_baseline(program, judgement, options.new_baseline, options.timeout), options.json)
+    if options.print_promises:
+        print_text(promises_text(judgement), options.json)
     return code
 
 
-def corpus_arguments(path: Path) -> dict[str, Any]:
-    """Return the arguments of `judge_adapter` that continue from a file, and keep it up to date."""
-    return {"corpus": read_corpus(path), "checkpoint": partial(write_corpus, path=path)}
-
-
-def prepare_outputs(
-    save: Path | None, replay: Path | None, json: str | None, junit: Path | None, baseline: Path | None
-) -> None:
-    f.require_outputs(save, replay, {"--json": json, "--junit": junit, "--write-baseline": baseline})
-    if baseline and baseline.is_file():
-        read_baseline(baseline)
-    f.keep_findings_on_sigterm()
-
-
-def write_reports(
-    judgement: AdapterJudgement, save: Path | None, json: str | None, junit: Path | None, verbose: bool
-) -> None:
-    f.print_reports(adapter_report(judgement), save, json, junit, verbose)
-    if save and judgement.corpus:
-        write_corpus(judgement.corpus, save / CORPUS_NAME)
+def run_suite(program: str, options: AdapterOptions) -> AdapterJudgement:
+    """Judge the adapter. With --save, continue from the findings and the corpus that an earlier run has saved."""
+    keywords = options.keywords_for(judge_adapter, network=parse_network(options.network) if options.network else None)
+    if options.save:
+        path = options.save / CORPUS_NAME
+        keywords.update(earlier=options.save, corpus=read_corpus(path), checkpoint=partial(write_corpus, path=path))
+    with f.progress_line("adapter") as progress:
+        return judge_adapter(program, progress=progress, **keywords)
 
 
 def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeout: float) -> str:

@@ -1,15 +1,17 @@
 """Options and output code shared by the judges that report a list of findings."""
 
 import signal
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated
-
-import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import status_on_stderr
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
+from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.report.content import PAGE_NAME, FindingsReport
 from raftproof.judging.report.json_and_junit import junit_report, report_document
 from raftproof.judging.report.page import save_report
@@ -17,15 +19,9 @@ from raftproof.judging.report.text import report_text
 
 SUITE = o.OptionGroup("The suite")
 
-FailFastOption = Annotated[bool, SUITE.flag("Stop at the first violation.", "--fail-fast")]
-ReplayOption = Annotated[
-    Path | None, SUITE.option("FILE", "Replay one schedule that --save wrote, instead of running the suite.")
-]
-SaveReportOption = Annotated[
-    Path | None,
-    o.OUTPUT.option("DIR", "Save an HTML report in this folder, along with a file to replay each finding."),
-]
-JunitOption = Annotated[Path | None, o.OUTPUT.option("FILE", "Write the result as JUnit XML.")]
+FAIL_FAST = SUITE.flag("Stop at the first violation.", "--fail-fast")
+REPLAY = SUITE.option("FILE", "Replay one schedule that --save wrote, instead of running the suite.")
+JUNIT = o.OUTPUT.option("FILE", "Write the result as JUnit XML.")
 
 
 def keep_findings_on_sigterm() -> None:
@@ -35,16 +31,17 @@ def keep_findings_on_sigterm() -> None:
         signal.signal(signal.SIGHUP, signal.default_int_handler)
 
 
-def given_options(context: typer.Context) -> list[str]:
-    names = [each.name for each in context.command.params if each.name]
-    return [name for name in names if (source := context.get_parameter_source(name)) and source.name == "COMMANDLINE"]
+@contextmanager
+def progress_line(name: str) -> Iterator[Callable[[SuiteProgress], None]]:
+    with status_on_stderr(f"judge {name}") as status:
+        yield lambda progress: (status.announce if progress.is_news else status.show)(progress.text)
 
 
-def require_no_conflicts(given: list[str], conflicts: dict[str, list[str]]) -> None:
-    """Raise UsageError for options that would have no effect beside another."""
-    for name in given:
+def require_no_conflicts(options: OptionsRecord, conflicts: dict[str, list[str]]) -> None:
+    """Raise UsageError if the user has given an option together with another one that it would ignore."""
+    for name in options.given:
         for other in conflicts.get(name, ()):
-            if other in given:
+            if other in options.given:
                 raise UsageError(f"--{name} cannot be combined with --{other}".replace("_", "-"))
 
 

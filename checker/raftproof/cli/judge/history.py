@@ -3,17 +3,17 @@
 import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, cast
-
-import typer
+from typing import Any, cast
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import USAGE_ERROR, exit_code
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.budget import SearchProgress, default_memory
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.common.files import require_writable, write_file
@@ -33,44 +33,6 @@ from raftproof.judging.report.history_picture import page, picture, require_pict
 HISTORY = o.OptionGroup("The history")
 STORE = o.OptionGroup("The expected behaviour")
 
-FILES = typer.Argument(
-    metavar="FILE...",
-    help='History files, optionally gzipped, or result folders of Jepsen, Maelstrom or etcd\'s tests; "-" reads stdin.',
-)
-FORMAT = HISTORY.option(
-    "FORMAT",
-    f"The file format: {'; '.join(f'{name} ({form.title})' for name, form in FORMATS.items())}. [default: detected]",
-)
-INDEPENDENT = HISTORY.flag("Treat values as [key value] pairs, as in Jepsen's independent tests. [default: detected]")
-ALLOW = HISTORY.option(
-    "NAME",
-    f"Give a verdict although a part of the history was not checked (repeatable): {', '.join(CONDITION_NAMES)}. An "
-    "inconclusive report says which name applies.",
-)
-MODEL = STORE.option(
-    "MODEL", f"The store's data type: {', '.join(MODELS)}. [default: detected from the format and the operations]"
-)
-CONSISTENCY = STORE.option(
-    "LEVEL",
-    "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, you can "
-    "choose `invariants` to check only simple rules, for example that a bank's total never changes. For a counter or "
-    "set, you can choose `final-reads` to check only the reads that the history marks as final, as Maelstrom does. For "
-    f"transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level that the --model "
-    "supports]",
-)
-INITIAL = STORE.option(
-    "VALUE",
-    "The initial value of the store, or of every key. Use the same notation as for values in the history file, or "
-    "`unknown` if each key began with some value that was not recorded.",
-)
-CONFIGURATIONS = o.LIMITS.option(
-    "N",
-    "Give up after N steps of the search for a valid operation order. The verdict is then inconclusive.",
-)
-PICTURE = o.OUTPUT.option(
-    "FILE", "Draw the operations in an .svg or .html file. The HTML file also contains the report.", "--picture"
-)
-JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
 
 NOT_COVERED = "any behaviour of the store that this history does not record"
 
@@ -85,25 +47,60 @@ FileJudge = Callable[..., HistoryJudgement]
 """`judge_with_progress` with the options of the command line."""
 
 
-def history(
-    files: Annotated[list[str], FILES],
-    format: Annotated[str | None, FORMAT] = None,
-    independent: Annotated[bool | None, INDEPENDENT] = None,
-    allow: Annotated[list[str] | None, ALLOW] = None,
-    model: Annotated[str | None, MODEL] = None,
-    consistency: Annotated[str | None, CONSISTENCY] = None,
-    initial: Annotated[str | None, INITIAL] = None,
-    max_configurations: Annotated[int, CONFIGURATIONS] = MAX_CONFIGURATIONS,
-    max_seconds: o.MaxSecondsOption = None,
-    max_memory: Annotated[
-        str | None, o.LIMITS.option("SIZE", "Stop when memory use reaches this size, such as 500M.")
-    ] = None,
-    workers: o.WorkersOption = None,
-    picture_file: Annotated[str | None, PICTURE] = None,
-    junit: Annotated[Path | None, JUNIT] = None,
-    json: o.JsonOption = None,
-    verbose: o.VerboseOption = False,
-) -> int:
+@dataclass(frozen=True)
+class HistoryOptions(OptionsRecord):
+    """The options of `judge history`."""
+
+    files: list[str] = o.argument(
+        "FILE...",
+        'History files, optionally gzipped, or result folders of Jepsen, Maelstrom or etcd\'s tests; "-" reads stdin.',
+    )
+    format: str | None = HISTORY.option(
+        "FORMAT",
+        f"The file format: {'; '.join((f'{name} ({form.title})' for name, form in FORMATS.items()))}. [default: "
+        "detected]",
+    )
+    independent: bool | None = HISTORY.flag(
+        "Treat values as [key value] pairs, as in Jepsen's independent tests. [default: detected]", default=None
+    )
+    allow: list[str] | None = HISTORY.option(
+        "NAME",
+        f"Give a verdict although a part of the history was not checked (repeatable): {', '.join(CONDITION_NAMES)}. An "
+        "inconclusive report says which name applies.",
+    )
+    model: str | None = STORE.option(
+        "MODEL", f"The store's data type: {', '.join(MODELS)}. [default: detected from the format and the operations]"
+    )
+    consistency: str | None = STORE.option(
+        "LEVEL",
+        "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, you "
+        "can choose `invariants` to check only simple rules, for example that a bank's total never changes. For a "
+        "counter or set, you can choose `final-reads` to check only the reads that the history marks as final, as "
+        f"Maelstrom does. For transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level "
+        "that the --model supports]",
+    )
+    initial: str | None = STORE.option(
+        "VALUE",
+        "The initial value of the store, or of every key. Use the same notation as for values in the history file, or "
+        "`unknown` if each key began with some value that was not recorded.",
+    )
+    max_configurations: int = o.LIMITS.option(
+        "N",
+        "Give up after N steps of the search for a valid operation order. The verdict is then inconclusive.",
+        default=MAX_CONFIGURATIONS,
+    )
+    max_seconds: float | None = o.MAX_SECONDS
+    max_memory: str | None = o.LIMITS.option("SIZE", "Stop when memory use reaches this size, such as 500M.")
+    workers: int | None = o.WORKERS
+    picture_file: str | None = o.OUTPUT.option(
+        "FILE", "Draw the operations in an .svg or .html file. The HTML file also contains the report.", "--picture"
+    )
+    junit: Path | None = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
+    json: str | None = o.JSON
+    verbose: bool = o.VERBOSE
+
+
+def history(options: HistoryOptions) -> int:
     """Check whether a recorded history of client operations is linearizable or serializable.
 
     If the history is rejected, the report lists the operations that contradict each other.
@@ -123,28 +120,28 @@ def history(
       raftproof judge history store/latest --model list-append --consistency snapshot-isolation
       raftproof judge history runs/*.edn.gz --model set --junit report.xml
     """
-    require_picture(picture_file)
-    require_writable(json, picture_file, junit)
-    files = [run for file in files for run in find_runs(file)]
-    if picture_file and len(files) > 1:
+    require_picture(options.picture_file)
+    require_writable(options.json, options.picture_file, options.junit)
+    files = [run for file in options.files for run in find_runs(file)]
+    if options.picture_file and len(files) > 1:
         raise UsageError(f"--picture draws one history: expected one FILE, not {len(files)}")
     judge = partial(
         judge_with_progress,
-        format=format,
-        independent=independent,
-        allow=allow or (),
-        model=model,
-        consistency=consistency,
-        initial=UNKNOWN if initial is None else ValueText(initial),
-        max_configurations=max_configurations,
-        max_seconds=max_seconds,
+        format=options.format,
+        independent=options.independent,
+        allow=options.allow or (),
+        model=options.model,
+        consistency=options.consistency,
+        initial=UNKNOWN if options.initial is None else ValueText(options.initial),
+        max_configurations=options.max_configurations,
+        max_seconds=options.max_seconds,
         shrink=len(files) == 1,  # the one line for each of several files has no room for the contradiction
     )
-    memory = o.parse_memory(max_memory) or default_memory()
-    with tasks_on(workers) as tasks:
+    memory = o.parse_memory(options.max_memory) or default_memory()
+    with tasks_on(options.workers) as tasks:
         if len(files) == 1:
-            return judge_one(files[0], partial(judge, max_memory=memory), picture_file, junit, json, verbose)
-        return judge_several(files, judge, memory, tasks, junit, json, verbose)
+            return judge_one(files[0], partial(judge, max_memory=memory), options)
+        return judge_several(files, judge, memory, tasks, options)
 
 
 def judge_with_progress(file: str, /, may_redraw: bool = True, **options: Any) -> HistoryJudgement:
@@ -158,22 +155,20 @@ def search_progress(now: SearchProgress) -> str:
     return f"{now.states:,} configurations so far, operation {now.depth:,} of {now.frontier:,}, {now.seconds:.0f} s"
 
 
-def judge_one(
-    file: str, judge: FileJudge, picture_file: str | None, junit: Path | None, json: str | None, verbose: bool
-) -> int:
+def judge_one(file: str, judge: FileJudge, options: HistoryOptions) -> int:
     try:
         judgement = judge(file)
     except FormatError as error:
-        write_junit([history_files.unreadable_file(file, error)], junit)
+        write_junit([history_files.unreadable_file(file, error)], options.junit)
         raise
     except JudgeInterrupt as interrupt:
         judgement = cast(HistoryJudgement, interrupt.judgement)
     code = exit_code(judgement.conclusion)
-    if picture_file:
-        path = Path(picture_file)
+    if options.picture_file:
+        path = Path(options.picture_file)
         write_file(path, picture(judgement) if path.suffix.lower() == ".svg" else page(judgement))
-    write_junit([history_files.judged_file(judgement)], junit)
-    print_judgement(judgement, NOT_COVERED, json, verbose)
+    write_junit([history_files.judged_file(judgement)], options.junit)
+    print_judgement(judgement, NOT_COVERED, options.json, options.verbose)
     return code
 
 
@@ -206,13 +201,7 @@ def is_ordinary(file: str) -> bool:
 
 
 def judge_several(
-    files: Sequence[str],
-    judge: FileJudge,
-    memory: int | None,
-    tasks: Tasks,
-    junit: Path | None,
-    json: str | None,
-    verbose: bool,
+    files: Sequence[str], judge: FileJudge, memory: int | None, tasks: Tasks, options: HistoryOptions
 ) -> int:
     """Judge each file as a task. The workers share the memory."""
     if tasks.width == 1 or not all(is_ordinary(file) for file in files):
@@ -222,19 +211,19 @@ def judge_several(
     reports = []
     for report in reports_in_order(files, judge, tasks):
         reports.append(report)
-        if verbose:
-            print_text(f"{report.text}\n", json)
+        if options.verbose:
+            print_text(f"{report.text}\n", options.json)
         elif not report.conclusion.is_positive or len(files) <= MAX_LISTED_FILES:
-            print_text(report.headline, json)
+            print_text(report.headline, options.json)
         elif len(reports) % math.ceil(len(files) / MAX_LISTED_FILES) == 0:
-            print_text(history_files.progress_line(reports, len(files)), json)
+            print_text(history_files.progress_line(reports, len(files)), options.json)
     overall = history_files.HistoriesReport(reports)
     code = USAGE_ERROR if overall.is_invalid else exit_code(overall.conclusion)
-    write_junit(reports, junit)
-    write_document("histories", overall.to_dict(), json)
-    if not verbose:
-        print_text("\n".join(["", *wrapped(SEVERAL_NOT_COVERED)]), json)
-    print_text(f"\n{history_files.summary_line(reports)}", json)
+    write_junit(reports, options.junit)
+    write_document("histories", overall.to_dict(), options.json)
+    if not options.verbose:
+        print_text("\n".join(["", *wrapped(SEVERAL_NOT_COVERED)]), options.json)
+    print_text(f"\n{history_files.summary_line(reports)}", options.json)
     return code
 
 

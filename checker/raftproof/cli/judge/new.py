@@ -2,7 +2,6 @@
 
 import shlex
 from pathlib import Path
-from typing import Annotated
 
 import typer
 
@@ -14,17 +13,18 @@ from raftproof.common.report.wrapping import wrapped
 from raftproof.judging.adapter.baseline.file_format import HEADING
 from raftproof.kit.projects import LANGUAGES, STYLES, write_project
 
-DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
-LANGUAGE = o.OUTPUT.option("NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.")
-STYLE = o.OUTPUT.option(
-    "NAME",
-    "How the library runs. Use steps if your code tells it when a timer expires. Use event-loop if it sets its own "
-    "timers, with asyncio, setTimeout or a ScheduledExecutorService.",
-)
-
 
 def adapter(
-    directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANGUAGE], style: Annotated[str, STYLE] = "steps"
+    directory: Path = o.argument("DIR", "A new or empty directory for the project."),
+    language: str = o.OUTPUT.option(
+        "NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.", default=...
+    ),
+    style: str = o.OUTPUT.option(
+        "NAME",
+        "How the library runs. Use steps if your code tells it when a timer expires. Use event-loop if it sets its own "
+        "timers, with asyncio, setTimeout or a ScheduledExecutorService.",
+        default="steps",
+    ),
 ) -> int:
     """Create an adapter project, which lets `raftproof judge adapter` test your Raft library.
 

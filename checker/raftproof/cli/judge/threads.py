@@ -1,26 +1,21 @@
 """`raftproof judge lab` and `judge threads`: run a Go Raft with goroutines in virtual time, and list its bugs."""
 
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from dataclasses import replace
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any
-
-import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.output import print_text
-from raftproof.cli.progress import status_on_stderr
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
-from raftproof.judging.report.content import FindingsReport
 from raftproof.judging.report.course_tests import course_report
 from raftproof.judging.report.narrators.threads import log_lines
 from raftproof.judging.report.threads import threads_report
-from raftproof.judging.threads.api import Builder, Progress, judge_program, replay_program
+from raftproof.judging.threads.api import Builder, judge_program, replay_program
 from raftproof.judging.threads.generator import FAULT_KINDS
 from raftproof.judging.threads.lab import build_lab
 from raftproof.judging.threads.lab.api import faults_beyond
@@ -30,55 +25,6 @@ from raftproof.judging.threads.program import build_simulation
 COURSE = o.OptionGroup("The course's own tests instead of the suite")
 
 
-LAB_FOLDER = typer.Argument(
-    metavar="FOLDER", help="The folder that contains raft.go, or the root of the course's repository."
-)
-MAIN_FOLDER = typer.Argument(
-    metavar="FOLDER",
-    help="The folder of a Go main package that calls simulation.Main; see `raftproof docs guides/threads`.",
-)
-PART = SUITE.option("A|B|C|D", "Test the lab only up to this part: A elections, B log, C persistence, D snapshots.")
-FIELD = o.OUTPUT.option(
-    "VAR=NAME",
-    "Tell raftproof which struct field holds your term, vote, commit index or log (repeatable). For example, "
-    "vote=ballot says that the vote is in the field `ballot`. You need this option only if a report asks for it.",
-)
-RUN_COURSE = COURSE.flag("Run the course's own tests in virtual time, with many seeds.", "--course")
-TEST = COURSE.option("REGEX", "With --course, run only the tests whose names match, such as Figure8 or 3C.")
-
-EffortOption = Annotated[
-    float,
-    SUITE.option(
-        "FACTOR",
-        "Multiply the amount of testing by FACTOR, such as 10. The amount is measured in simulated work, not in "
-        "seconds.",
-    ),
-]
-RunsOption = Annotated[
-    int | None,
-    SUITE.option("N", "Do exactly N runs, each with its own seed. By default, --effort determines the number of runs."),
-]
-SeedOption = Annotated[int, SUITE.option("N", "The seed of the first run; later runs use N+1, N+2, and so on.")]
-ServersOption = Annotated[int | None, SUITE.option("N", "Test only clusters of N servers. [default: 3, 4 and 5]")]
-WithoutOption = Annotated[
-    list[str] | None,
-    SUITE.option(
-        "KIND",
-        f"Leave out this kind of fault or input (repeatable): {', '.join(FAULT_KINDS)}. The less obvious kinds are "
-        "`writes` (client commands), `pauses` (one goroutine stalls), `late-requests` (RPC requests arrive up to 2 s "
-        "late), `held-replies` (replies are handled several terms late) and `transfers` (leadership transfers). "
-        "You cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
-    ),
-]
-LogOption = Annotated[
-    bool,
-    o.OUTPUT.flag(
-        "Print every event, together with your code's debug output. This works only for a single run, for example with "
-        "--replay.",
-        "--log",
-    ),
-]
-
 OF_THE_SEARCH = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
 CONFLICTS = {
     "replay": [*OF_THE_SEARCH, "course"],
@@ -87,28 +33,72 @@ CONFLICTS = {
 }
 
 
-def lab(
-    context: typer.Context,
-    folder: Annotated[Path, LAB_FOLDER],
-    part: Annotated[str, PART] = "D",
-    fail_fast: f.FailFastOption = False,
-    effort: EffortOption = 1.0,
-    runs: RunsOption = None,
-    seed: SeedOption = 1,
-    servers: ServersOption = None,
-    without: WithoutOption = None,
-    replay: f.ReplayOption = None,
-    field: Annotated[list[str] | None, FIELD] = None,
-    course: Annotated[bool, RUN_COURSE] = False,
-    test: Annotated[str | None, TEST] = None,
-    save: f.SaveReportOption = None,
-    log: LogOption = False,
-    json: o.JsonOption = None,
-    junit: f.JunitOption = None,
-    verbose: o.VerboseOption = False,
-    max_seconds: o.MaxSecondsOption = None,
-    workers: o.WorkersOption = None,
-) -> int:
+@dataclass(frozen=True)
+class LabOptions(OptionsRecord):
+    """The options of `judge lab`."""
+
+    folder: Path = o.argument("FOLDER", "The folder that contains raft.go, or the root of the course's repository.")
+    part: str = SUITE.option(
+        "A|B|C|D", "Test the lab only up to this part: A elections, B log, C persistence, D snapshots.", default="D"
+    )
+    fail_fast: bool = f.FAIL_FAST
+    effort: float = SUITE.option(
+        "FACTOR",
+        "Multiply the amount of testing by FACTOR, such as 10. The amount is measured in simulated work, not in "
+        "seconds.",
+        default=1.0,
+    )
+    runs: int | None = SUITE.option(
+        "N", "Do exactly N runs, each with its own seed. By default, --effort determines the number of runs."
+    )
+    seed: int = SUITE.option("N", "The seed of the first run; later runs use N+1, N+2, and so on.", default=1)
+    servers: int | None = SUITE.option("N", "Test only clusters of N servers. [default: 3, 4 and 5]")
+    without: list[str] | None = SUITE.option(
+        "KIND",
+        f"Leave out this kind of fault or input (repeatable): {', '.join(FAULT_KINDS)}. The less obvious kinds are "
+        "`writes` (client commands), `pauses` (one goroutine stalls), `late-requests` (RPC requests arrive up to 2 s "
+        "late), `held-replies` (replies are handled several terms late) and `transfers` (leadership transfers). You "
+        "cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
+    )
+    replay: Path | None = f.REPLAY
+    field: list[str] | None = o.OUTPUT.option(
+        "VAR=NAME",
+        "Tell raftproof which struct field holds your term, vote, commit index or log (repeatable). For example, "
+        "vote=ballot says that the vote is in the field `ballot`. You need this option only if a report asks for it.",
+    )
+    course: bool = COURSE.flag("Run the course's own tests in virtual time, with many seeds.", "--course")
+    test: str | None = COURSE.option(
+        "REGEX", "With --course, run only the tests whose names match, such as Figure8 or 3C."
+    )
+    save: Path | None = o.OUTPUT.option(
+        "DIR", "Save an HTML report in this folder, along with a file to replay each finding."
+    )
+    log: bool = o.OUTPUT.flag(
+        "Print every event, together with your code's debug output. This works only for a single run, for example with "
+        "--replay.",
+        "--log",
+    )
+    json: str | None = o.JSON
+    junit: Path | None = f.JUNIT
+    verbose: bool = o.VERBOSE
+    max_seconds: float | None = o.MAX_SECONDS
+    workers: int | None = o.WORKERS
+
+
+@dataclass(frozen=True)
+class ThreadsOptions(LabOptions):
+    """The options of `judge threads`, which lacks the four that concern only the lab."""
+
+    folder: Path = o.argument(
+        "FOLDER", "The folder of a Go main package that calls simulation.Main; see `raftproof docs guides/threads`."
+    )
+    part: str = "D"
+    field: None = None
+    course: bool = False
+    test: None = None
+
+
+def lab(options: LabOptions) -> int:
     """Find the bugs in a solution to the MIT 6.824 / 6.5840 Raft lab (2018 to 2026).
 
     Your code runs unchanged in virtual time, and every run is reproducible from its seed. raftproof injects partitions,
@@ -134,46 +124,25 @@ def lab(
       raftproof judge lab src/raft1 --replay found/finding-1-election-safety.json --log
       raftproof judge lab src/raft1 --course --test Figure8 --runs 200
     """
-    is_single = replay is not None or (course and runs == 1 and test is not None)
-    prepare(context, save, replay, json, junit, is_log_valid=is_single or not log)
-    if test is not None and not course:
+    prepare(options)
+    if options.test is not None and not options.course:
         raise UsageError("--test selects among the course's tests: add --course")
-    omitted = [*faults_beyond(part), *(without or ())]
-    search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
-    search |= {"max_seconds": max_seconds, "workers": workers}
-    if not course:
-        build = partial(build_lab, fields=dict(map(parse_field, field or ())))
-        code, report = simulate("lab", folder, build, replay, log, json, servers=servers, without=omitted, **search)
-        command = [*report.command, *(f"--field={text}" for text in field or ())]
-        f.print_reports(replace(report, command=command), save, json, junit, verbose)
-        return code
-    with progress_line("lab") as progress:
-        judgement = run_course_tests(folder, tests=test or "", progress=progress, **search)
+    omitted = [*faults_beyond(options.part), *(options.without or ())]
+    if not options.course:
+        build = partial(build_lab, fields=dict(map(parse_field, options.field or ())))
+        return simulate("lab", build, replace(options, without=omitted))
+    with f.progress_line("lab") as progress:
+        keywords = options.keywords_for(run_course_tests, tests=options.test or "", progress=progress)
+        judgement = run_course_tests(options.folder, **keywords)
     code = exit_code(judgement.conclusion)
-    if log:
-        print_log(judgement.log.decode(errors="replace").splitlines(), json)
-    f.print_reports(course_report(judgement, ["raftproof", "judge", "lab", str(folder)]), save, json, junit, verbose)
+    if options.log:
+        print_log(judgement.log.decode(errors="replace").splitlines(), options.json)
+    report = course_report(judgement, ["raftproof", "judge", "lab", str(options.folder)])
+    f.print_reports(report, options.save, options.json, options.junit, options.verbose)
     return code
 
 
-def threads(
-    context: typer.Context,
-    folder: Annotated[Path, MAIN_FOLDER],
-    fail_fast: f.FailFastOption = False,
-    effort: EffortOption = 1.0,
-    runs: RunsOption = None,
-    seed: SeedOption = 1,
-    servers: ServersOption = None,
-    without: WithoutOption = None,
-    replay: f.ReplayOption = None,
-    save: f.SaveReportOption = None,
-    log: LogOption = False,
-    json: o.JsonOption = None,
-    junit: f.JunitOption = None,
-    verbose: o.VerboseOption = False,
-    max_seconds: o.MaxSecondsOption = None,
-    workers: o.WorkersOption = None,
-) -> int:
+def threads(options: ThreadsOptions) -> int:
     """Find the races in any Go Raft library that uses goroutines, locks and sleeps.
 
     The library runs unchanged in virtual time, and every run is reproducible from its seed. You write a small Go
@@ -198,12 +167,8 @@ def threads(
       raftproof judge threads my_raft --effort 5 --save found
       raftproof judge threads my_raft --replay found/finding-1-state-machine-safety.json --log
     """
-    prepare(context, save, replay, json, junit, is_log_valid=replay is not None or not log)
-    search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
-    search |= {"max_seconds": max_seconds, "workers": workers, "servers": servers, "without": without or ()}
-    code, report = simulate("threads", folder, build_simulation, replay, log, json, **search)
-    f.print_reports(report, save, json, junit, verbose)
-    return code
+    prepare(options)
+    return simulate("threads", build_simulation, options)
 
 
 def parse_field(text: str) -> tuple[str, str]:
@@ -213,40 +178,31 @@ def parse_field(text: str) -> tuple[str, str]:
     return variable, name
 
 
-def prepare(
-    context: typer.Context,
-    save: Path | None,
-    replay: Path | None,
-    json: str | None,
-    junit: Path | None,
-    is_log_valid: bool,
-) -> None:
-    f.require_no_conflicts(f.given_options(context), CONFLICTS)
-    if not is_log_valid:
+def prepare(options: LabOptions) -> None:
+    """Refuse conflicting options and unwritable files before the long run, and let SIGTERM end it with a report."""
+    f.require_no_conflicts(options, CONFLICTS)
+    is_single = options.replay is not None or (options.course and options.runs == 1 and options.test is not None)
+    if options.log and not is_single:
         raise UsageError("--log is for a single run: add --replay FILE, or --course --test NAME --runs 1")
-    f.require_outputs(save, replay, {"--json": json, "--junit": junit})
+    f.require_outputs(options.save, options.replay, {"--json": options.json, "--junit": options.junit})
     f.keep_findings_on_sigterm()
 
 
-@contextmanager
-def progress_line(name: str) -> Iterator[Progress]:
-    with status_on_stderr(f"judge {name}") as status:
-        yield lambda progress: (status.announce if progress.is_news else status.show)(progress.text)
-
-
-def simulate(
-    name: str, folder: Path, build: Builder, replay: Path | None, log: bool, json: str | None, **search: Any
-) -> tuple[int, FindingsReport]:
-    """Judge a program, or replay one of its runs. Return the exit code and the report."""
-    with progress_line(name) as progress:
-        if replay is None:
-            judgement = judge_program(build, folder, progress=progress, **search)
+def simulate(name: str, build: Builder, options: LabOptions) -> int:
+    """Judge a program, or replay one of its runs. Print the report, and return the exit code."""
+    with f.progress_line(name) as progress:
+        if options.replay is None:
+            keywords = options.keywords_for(judge_program, without=options.without or (), progress=progress)
+            judgement = judge_program(build, options.folder, **keywords)
         else:
-            judgement = replay_program(build, folder, replay, progress)
+            judgement = replay_program(build, options.folder, options.replay, progress)
     code = exit_code(judgement.conclusion)
-    if log:
-        print_log(log_lines(judgement.log), json)
-    return code, threads_report(judgement, ["raftproof", "judge", name, str(folder)], is_lab=name == "lab")
+    if options.log:
+        print_log(log_lines(judgement.log), options.json)
+    report = threads_report(judgement, ["raftproof", "judge", name, str(options.folder)], is_lab=name == "lab")
+    command = [*report.command, *(f"--field={text}" for text in options.field or ())]
+    f.print_reports(replace(report, command=command), options.save, options.json, options.junit, options.verbose)
+    return code
 
 
 def print_log(lines: Iterable[str], json: str | None) -> None:

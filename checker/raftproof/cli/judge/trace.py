@@ -1,13 +1,9 @@
 """`raftproof judge trace`: check the recorded steps of a cluster against the specification."""
 
-from typing import Annotated
-
-import typer
-
 from raftproof.cli import options as o
 from raftproof.cli.check.bounds import parse_network
 from raftproof.cli.exits import exit_code
-from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
+from raftproof.cli.judge.options import ALLOW, JUDGING, NETWORK
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
 from raftproof.common.errors import known_name
@@ -16,29 +12,25 @@ from raftproof.judging.judgement import JudgeInterrupt
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.formats import FORMATS
 
-FILE = typer.Argument(metavar="FILE", help='The trace file, optionally gzipped; "-" reads stdin.')
-FORMAT = JUDGING.option(
-    "FORMAT",
-    "The trace format: raftproof (see `raftproof docs reference/traces`), or etcd for etcd's raft library. "
-    "[default: detected]",
-)
-STRICT = JUDGING.flag(
-    "Reject the trace as soon as it deviates from the specification. Deviations that you permit with --allow do not "
-    "count.",
-    "--strict",
-)
-
 NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 
 
 def trace(
-    file: Annotated[str, FILE],
-    format: Annotated[str | None, FORMAT] = None,
-    network: NetworkOption = None,
-    allow: AllowOption = None,
-    strict: Annotated[bool, STRICT] = False,
-    json: o.JsonOption = None,
-    verbose: o.VerboseOption = False,
+    file: str = o.argument("FILE", 'The trace file, optionally gzipped; "-" reads stdin.'),
+    format: str | None = JUDGING.option(
+        "FORMAT",
+        "The trace format: raftproof (see `raftproof docs reference/traces`), or etcd for etcd's raft library. "
+        "[default: detected]",
+    ),
+    network: str | None = NETWORK,
+    allow: list[str] | None = ALLOW,
+    strict: bool = JUDGING.flag(
+        "Reject the trace as soon as it deviates from the specification. Deviations that you permit with --allow do "
+        "not count.",
+        "--strict",
+    ),
+    json: str | None = o.JSON,
+    verbose: bool = o.VERBOSE,
 ) -> int:
     """Check a cluster's recorded trace against the Raft specification.
 

@@ -3,9 +3,10 @@
 import sys
 from collections.abc import Callable
 from contextlib import redirect_stdout
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Annotated, NamedTuple
+from typing import NamedTuple
 
 import typer
 
@@ -20,6 +21,7 @@ from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.names import name_list, resolve_name
 from raftproof.cli.prove.ordering import find_suspects
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable
 from raftproof.common.tasks import Tasks, tasks_on
@@ -43,28 +45,6 @@ MAX_SEED = 2**31 - 1
 CODE = o.OptionGroup("The code (with `prove code` and `prove liveness`)")
 QUORUMS = o.OptionGroup("Flexible quorums (with `prove code`)")
 STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
-
-THEOREMS = typer.Argument(
-    metavar="[THEOREMS]",
-    help="What to prove: all, quorum, raft, code, liveness, or one property such as election-safety. [default: all]",
-)
-LIST = o.OUTPUT.flag("List the names that can be proved, without proving anything.", "--list")
-SEED = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
-COMPARE = CODE.flag(
-    "Test the prover itself: for each path through the Raft code, run a sample input on CPython, and compare the "
-    "result with the prover's prediction.",
-    "--compare",
-)
-ELECTION_RULE = QUORUMS.option("FORMULA", "Size of an election quorum among n voters. [default: a majority]")
-COMMIT_RULE = QUORUMS.option("FORMULA", "Size of a commit quorum among n voters. [default: a majority]")
-FIXED_MEMBERS = QUORUMS.flag(
-    "Disable membership changes. Some quorums that are smaller than a majority are safe only if the membership is "
-    "fixed.",
-    "--fixed-members",
-)
-COLD = STORED_PROOFS.flag("Search for every proof from scratch, instead of replaying the stored proofs.", "--cold")
-CERTIFICATE = STORED_PROOFS.option("FILE", "Replay the proofs stored in this file, instead of the built-in ones.")
-WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file, for later use with --certificate.")
 
 
 class QuorumRules(NamedTuple):
@@ -104,25 +84,50 @@ class QuorumRules(NamedTuple):
         return with_quorum_rules(variant_named(variant), *self) if self.are_given else variant_named(variant)
 
 
-def prove(
-    subject: Annotated[str, THEOREMS] = "all",
-    rules: o.RulesOption = None,
-    mutant: o.MutantOption = None,
-    seed: Annotated[int | None, SEED] = None,
-    compare: Annotated[bool, COMPARE] = False,
-    election_rule: Annotated[str | None, ELECTION_RULE] = None,
-    commit_rule: Annotated[str | None, COMMIT_RULE] = None,
-    fixed_members: Annotated[bool, FIXED_MEMBERS] = False,
-    cold: Annotated[bool, COLD] = False,
-    certificate: Annotated[Path | None, CERTIFICATE] = None,
-    write_certificate: Annotated[Path | None, WRITE_CERTIFICATE] = None,
-    workers: o.WorkersOption = None,
-    ray: o.RayOption = None,
-    smtlib: Annotated[Path | None, SMTLIB] = None,
-    list_only: Annotated[bool, LIST] = False,
-    json: o.JsonOption = None,
-    verbose: o.VerboseOption = False,
-) -> int:
+@dataclass(frozen=True)
+class ProveOptions(OptionsRecord):
+    """The options of `prove`."""
+
+    subject: str = o.argument(
+        "[THEOREMS]",
+        "What to prove: all, quorum, raft, code, liveness, or one property such as election-safety. [default: all]",
+        default="all",
+    )
+    rules: str | None = o.RULES
+    mutant: str | None = o.MUTANT
+    seed: int | None = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
+    compare: bool = CODE.flag(
+        "Test the prover itself: for each path through the Raft code, run a sample input on CPython, and compare the "
+        "result with the prover's prediction.",
+        "--compare",
+    )
+    election_rule: str | None = QUORUMS.option(
+        "FORMULA", "Size of an election quorum among n voters. [default: a majority]"
+    )
+    commit_rule: str | None = QUORUMS.option("FORMULA", "Size of a commit quorum among n voters. [default: a majority]")
+    fixed_members: bool = QUORUMS.flag(
+        "Disable membership changes. Some quorums that are smaller than a majority are safe only if the membership is "
+        "fixed.",
+        "--fixed-members",
+    )
+    cold: bool = STORED_PROOFS.flag(
+        "Search for every proof from scratch, instead of replaying the stored proofs.", "--cold"
+    )
+    certificate: Path | None = STORED_PROOFS.option(
+        "FILE", "Replay the proofs stored in this file, instead of the built-in ones."
+    )
+    write_certificate: Path | None = STORED_PROOFS.option(
+        "FILE", "Store the proofs in this file, for later use with --certificate."
+    )
+    workers: int | None = o.WORKERS
+    ray: str | None = o.RAY
+    smtlib: Path | None = SMTLIB
+    list_only: bool = o.OUTPUT.flag("List the names that can be proved, without proving anything.", "--list")
+    json: str | None = o.JSON
+    verbose: bool = o.VERBOSE
+
+
+def prove(options: ProveOptions) -> int:
     """Prove with Z3 that Raft is safe and live in clusters of every size. Name a property to see why it holds, or
     give no name to prove everything, which takes minutes.
 
@@ -163,74 +168,68 @@ def prove(
       raftproof prove liveness --mutant learner-never-campaigns
       raftproof prove raft --smtlib queries
     """
-    if list_only:
-        typer.echo(name_list(verbose))
+    if options.list_only:
+        typer.echo(name_list(options.verbose))
         return SUCCESS
-    subject = resolve_name(subject)
-    refuse_ignored(subject, mutant, rules, seed, compare, certificate, write_certificate)
-    o.require_range("--seed", seed, 0, MAX_SEED)
-    variant = variant_name(mutant, rules)
-    quorums = QuorumRules(election_rule, commit_rule, fixed_members)
+    subject = resolve_name(options.subject)
+    refuse_ignored(subject, options)
+    o.require_range("--seed", options.seed, 0, MAX_SEED)
+    variant = variant_name(options.mutant, options.rules)
+    quorums = QuorumRules(options.election_rule, options.commit_rule, options.fixed_members)
     quorums.validate(subject)
     quorums.applied_to(variant)
-    require_writable(json, write_certificate)
+    require_writable(options.json, options.write_certificate)
 
     def rules_stage(about: Subject, theorems: list[str]) -> RulesStage:
-        return RulesStage(about, theorems, partial(quorums.applied_to, variant), CodeOptions(seed or 0, compare))
+        return RulesStage(
+            about, theorems, partial(quorums.applied_to, variant), CodeOptions(options.seed or 0, options.compare)
+        )
 
     if subject in SUBJECTS:
-        stored = None if cold else certificate or BUILT_IN_CERTIFICATE
+        stored = None if options.cold else options.certificate or BUILT_IN_CERTIFICATE
         prove_overlap = quorums.prove_overlap if quorums.are_given else None
-        stages = plan_subject(subject, prove_overlap, stored, write_certificate, rules_stage)
-        reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), verbose, variant_options(variant))
+        stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage)
+        reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), options.verbose, variant_options(variant))
     else:
-        planned = plan_property(subject, cold, variant is not None, rules_stage)
+        planned = plan_property(subject, options.cold, variant is not None, rules_stage)
         is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
         run = ProofRun(subject, planned.stages, variant)
-        reporter = PropertyReporter(run, verbose, variant_options(variant), planned, is_checkable)
+        reporter = PropertyReporter(run, options.verbose, variant_options(variant), planned, is_checkable)
 
-    report = prove_and_export(partial(run_on_workers, reporter, workers, ray, json), smtlib)
+    report = prove_and_export(partial(run_on_workers, reporter, options), options.smtlib)
     code = exit_code(report.conclusion)
-    write_document("proof", report.document, json)
-    print_text(report.text, json)
+    write_document("proof", report.document, options.json)
+    print_text(report.text, options.json)
     return code
 
 
-def refuse_ignored(
-    subject: str,
-    mutant: str | None,
-    rules: str | None,
-    seed: int | None,
-    compare: bool,
-    certificate: Path | None,
-    write_certificate: Path | None,
-) -> None:
+def refuse_ignored(subject: str, options: ProveOptions) -> None:
     """Raise UsageError for an option that would have no effect on the proof of a subject or a property."""
-    has_variant = mutant is not None or rules is not None
+    has_variant = options.mutant is not None or options.rules is not None
     about = provable_names().get(subject)
     reads_rules = subject in ("all", "code", "liveness") or about == "liveness" or (about == "raft" and has_variant)
-    for option, value in {"--rules": rules, "--mutant": mutant, "--seed": seed, "--compare": compare or None}.items():
-        if value is not None and not reads_rules:
+    for name in options.given:
+        option = f"--{name.replace('_', '-')}"
+        if name in ("rules", "mutant", "seed", "compare") and not reads_rules:
             raise UsageError(
                 f"{option} applies only to prove code and prove liveness: raftproof prove code {option} ..."
             )
-    for option, path in {"--certificate": certificate, "--write-certificate": write_certificate}.items():
-        if path is not None and subject not in ("all", "raft"):
+        if name in ("certificate", "write_certificate") and subject not in ("all", "raft"):
             raise UsageError(f"{option} applies only to prove raft: raftproof prove raft {option} ...")
 
 
-def run_on_workers(reporter: Reporter, workers: int | None, ray: str | None, json: str | None) -> ProofReport:
+def run_on_workers(reporter: Reporter, options: ProveOptions) -> ProofReport:
     stdout = sys.stdout
     # While Ray runs, `tasks_on` sends stdout to stderr. If both are the terminal, the report may follow that detour,
     # and has to, because only the current streams erase the status line.
-    needs_original_stdout = ray and not (stdout.isatty() and sys.stderr.isatty())
+    needs_original_stdout = options.ray and not (stdout.isatty() and sys.stderr.isatty())
 
     def show(lines: list[str]) -> None:
         if lines:
             with redirect_stdout(stdout if needs_original_stdout else sys.stdout):
-                print_text("\n".join(lines), json)
+                print_text("\n".join(lines), options.json)
 
-    with tasks_on(workers, ray, partial(code_of, reporter.run.variant)) as tasks:
+    with tasks_on(options.workers, options.ray, partial(code_of, reporter.run.variant)) as tasks:
         run_stages(reporter, tasks, show)
     return reporter.ending()
 

@@ -1,7 +1,6 @@
 """`raftproof spec`: print the specification of Raft, or export it for TLC."""
 
 from pathlib import Path
-from typing import Annotated
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
@@ -12,13 +11,17 @@ from raftproof.proving.export import specification_text, tla_config, tla_module
 
 FORMATS = ("text", "markdown", "tla", "tla-config")
 
-FORMAT = o.OUTPUT.option(
-    "FORMAT", "The output format: text, markdown, tla (a TLA+ module), or tla-config (a small model for TLC)."
-)
-OUTPUT = o.OUTPUT.option("FILE", "Write to this file instead of stdout. A TLA+ module is named after its file.")
 
-
-def spec(format: Annotated[str, FORMAT] = "text", output: Annotated[Path | None, OUTPUT] = None) -> int:
+def spec(
+    format: str = o.OUTPUT.option(
+        "FORMAT",
+        "The output format: text, markdown, tla (a TLA+ module), or tla-config (a small model for TLC).",
+        default="text",
+    ),
+    output: Path | None = o.OUTPUT.option(
+        "FILE", "Write to this file instead of stdout. A TLA+ module is named after its file."
+    ),
+) -> int:
     """Print the specification of Raft, as text or TLA+.
 
     The specification defines the state, the actions, the safety properties and the invariants, for any number of

@@ -5,7 +5,7 @@ import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.cli import options as o
@@ -23,17 +23,17 @@ STATUS_INTERVAL_S = 1.0
 
 CLUSTER = o.OptionGroup("Cluster")
 
-DATA_DIR = CLUSTER.option("DIR", "Keep the servers' data and logs here. [default: a temporary directory]")
-
 
 def cluster(
-    servers: Annotated[int, CLUSTER.option("N", "Number of servers.")] = 3,
-    data_dir: Annotated[Path | None, DATA_DIR] = None,
-    client_port: Annotated[int, CLUSTER.option("PORT", "The first server's client port.")] = 2379,
-    peer_port: Annotated[int, CLUSTER.option("PORT", "The first server's peer port.")] = 2380,
-    port_spacing: Annotated[
-        int, CLUSTER.option("N", "The difference between the port numbers of consecutive servers.")
-    ] = 10_000,
+    servers: int = CLUSTER.option("N", "Number of servers.", default=3),
+    data_dir: Path | None = CLUSTER.option(
+        "DIR", "Keep the servers' data and logs here. [default: a temporary directory]"
+    ),
+    client_port: int = CLUSTER.option("PORT", "The first server's client port.", default=2379),
+    peer_port: int = CLUSTER.option("PORT", "The first server's peer port.", default=2380),
+    port_spacing: int = CLUSTER.option(
+        "N", "The difference between the port numbers of consecutive servers.", default=10_000
+    ),
 ) -> int:
     """Run an etcd-compatible cluster on this machine until you press Ctrl-C.
 

@@ -7,14 +7,14 @@ The options are etcd's, and may also come from the environment or from a file. S
 import os
 from collections import deque
 from collections.abc import Sequence
-from inspect import Parameter, Signature, signature
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
 
 import typer
 
 from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
 from raftproof.cli.options import OptionGroup, importing_server
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import read_file
 
@@ -31,83 +31,100 @@ TLS = OptionGroup("TLS")
 BROWSERS = OptionGroup("Web browsers")
 MONITORING = OptionGroup("Monitoring")
 
-OPTIONS = {
-    "name": SERVER.option("NAME", "Name of this server. [default: default]"),
-    "data-dir": SERVER.option("DIR", "Directory for the data. [default: NAME.raftproof]"),
-    "listen-client-urls": SERVER.option(
+
+@dataclass(frozen=True)
+class ServeOptions(OptionsRecord):
+    """The options of `serve`."""
+
+    etcd_only: list[str] | None = typer.Option(None, hidden=True)
+    name: str | None = SERVER.option("NAME", "Name of this server. [default: default]")
+    data_dir: str | None = SERVER.option("DIR", "Directory for the data. [default: NAME.raftproof]")
+    listen_client_urls: str | None = SERVER.option(
         URLS,
         "URLs to listen on for clients. [default: http://localhost:2379]",
         "--listen-client-urls",
         "--listen-client",
-    ),
-    "listen-peer-urls": SERVER.option(
+    )
+    listen_peer_urls: str | None = SERVER.option(
         URLS, "URLs to listen on for peers. [default: http://localhost:2380]", "--listen-peer-urls", "--listen-peer"
-    ),
-    "advertise-client-urls": SERVER.option(
+    )
+    advertise_client_urls: str | None = SERVER.option(
         URLS, "Client URLs to publish in the member list. [default: same as --listen-client-urls]"
-    ),
-    "config-file": SERVER.option(
+    )
+    config_file: str | None = SERVER.option(
         "FILE", "Read options from this YAML file, in etcd's format, and ignore the ETCD_* variables."
-    ),
-    "initial-cluster": CLUSTER.option("NAME=URL,...", "The names and peer URLs of all initial members."),
-    "initial-advertise-peer-urls": CLUSTER.option(
+    )
+    initial_cluster: str | None = CLUSTER.option("NAME=URL,...", "The names and peer URLs of all initial members.")
+    initial_advertise_peer_urls: str | None = CLUSTER.option(
         URLS,
         "This server's peer URLs. They are used only if you omit --initial-cluster. [default: http://localhost:2380]",
-    ),
-    "initial-cluster-state": CLUSTER.option(
+    )
+    initial_cluster_state: str | None = CLUSTER.option(
         "STATE", "'new' starts a cluster; 'existing' joins one after `etcdctl member add`. [default: new]"
-    ),
-    "initial-cluster-token": CLUSTER.option(
+    )
+    initial_cluster_token: str | None = CLUSTER.option(
         "TEXT",
         "A unique token for this cluster. It distinguishes clusters that use the same server names. [default: "
         "etcd-cluster]",
-    ),
-    "strict-reconfig-check": CLUSTER.option(
+    )
+    strict_reconfig_check: str | None = CLUSTER.option(
         BOOL, "Refuse membership changes that could leave the cluster without a quorum. [default: true]"
-    ),
-    "force-new-cluster": CLUSTER.option(
+    )
+    force_new_cluster: str | None = CLUSTER.option(
         BOOL, "Recover from the loss of a majority: keep this server's data, and remove all other members."
-    ),
-    "heartbeat-interval": RAFT.option("MS", "Milliseconds between a leader's heartbeats. [default: 100]"),
-    "election-timeout": RAFT.option(
+    )
+    heartbeat_interval: str | None = RAFT.option("MS", "Milliseconds between a leader's heartbeats. [default: 100]")
+    election_timeout: str | None = RAFT.option(
         "MS", "Election timeout in milliseconds. It must be at least 5 heartbeat intervals. [default: 1000]"
-    ),
-    "pre-vote": RAFT.option(BOOL, "Use PreVote: start an election only if this server could win it. [default: true]"),
-    "snapshot-count": RAFT.option("N", "Number of log entries between snapshots. [default: 10000]"),
-    "quota-backend-bytes": STORE.option(
+    )
+    pre_vote: str | None = RAFT.option(
+        BOOL, "Use PreVote: start an election only if this server could win it. [default: true]"
+    )
+    snapshot_count: str | None = RAFT.option("N", "Number of log entries between snapshots. [default: 10000]")
+    quota_backend_bytes: str | None = STORE.option(
         "BYTES", "Store size at which the NOSPACE alarm is raised; -1 means no limit. [default: 2 GiB]"
-    ),
-    "max-request-bytes": STORE.option("BYTES", "Maximum size of a write request, up to 10 MiB. [default: 1572864]"),
-    "max-txn-ops": STORE.option("N", "Maximum number of operations in a transaction, up to 16384. [default: 128]"),
-    "auto-compaction-mode": STORE.option(
+    )
+    max_request_bytes: str | None = STORE.option(
+        "BYTES", "Maximum size of a write request, up to 10 MiB. [default: 1572864]"
+    )
+    max_txn_ops: str | None = STORE.option(
+        "N", "Maximum number of operations in a transaction, up to 16384. [default: 128]"
+    )
+    auto_compaction_mode: str | None = STORE.option(
         "MODE",
         "Whether --auto-compaction-retention is a time ('periodic') or a number of revisions ('revision'). [default: "
         "periodic]",
-    ),
-    "auto-compaction-retention": STORE.option(
+    )
+    auto_compaction_retention: str | None = STORE.option(
         "AMOUNT", "How much history to keep: a time such as 30m, or a number of revisions. [default: all]"
-    ),
-    "watch-progress-notify-interval": STORE.option(
+    )
+    watch_progress_notify_interval: str | None = STORE.option(
         "TIME", "Time between progress notifications to idle watches. [default: 10m]"
-    ),
-    "cert-file": TLS.option("FILE", "TLS certificate for client connections."),
-    "key-file": TLS.option("FILE", "Private key for --cert-file."),
-    "trusted-ca-file": TLS.option("FILE", "CA certificate for verifying client certificates."),
-    "client-cert-auth": TLS.option(BOOL, "Require client certificates. Implied by --trusted-ca-file."),
-    "peer-cert-file": TLS.option("FILE", "TLS certificate for connections between servers."),
-    "peer-key-file": TLS.option("FILE", "Private key for --peer-cert-file."),
-    "peer-trusted-ca-file": TLS.option("FILE", "CA certificate for verifying peer certificates."),
-    "peer-client-cert-auth": TLS.option(BOOL, "Require peer certificates. Implied by --peer-trusted-ca-file."),
-    "cors": BROWSERS.option("ORIGIN,...", "Refuse requests from web pages of other origins. [default: *]"),
-    "host-whitelist": BROWSERS.option(
+    )
+    cert_file: str | None = TLS.option("FILE", "TLS certificate for client connections.")
+    key_file: str | None = TLS.option("FILE", "Private key for --cert-file.")
+    trusted_ca_file: str | None = TLS.option("FILE", "CA certificate for verifying client certificates.")
+    client_cert_auth: str | None = TLS.option(BOOL, "Require client certificates. Implied by --trusted-ca-file.")
+    peer_cert_file: str | None = TLS.option("FILE", "TLS certificate for connections between servers.")
+    peer_key_file: str | None = TLS.option("FILE", "Private key for --peer-cert-file.")
+    peer_trusted_ca_file: str | None = TLS.option("FILE", "CA certificate for verifying peer certificates.")
+    peer_client_cert_auth: str | None = TLS.option(
+        BOOL, "Require peer certificates. Implied by --peer-trusted-ca-file."
+    )
+    cors: str | None = BROWSERS.option("ORIGIN,...", "Refuse requests from web pages of other origins. [default: *]")
+    host_whitelist: str | None = BROWSERS.option(
         "HOST,...", "Without TLS, refuse HTTP requests for other host names, to prevent DNS rebinding. [default: *]"
-    ),
-    "listen-metrics-urls": MONITORING.option(
+    )
+    listen_metrics_urls: str | None = MONITORING.option(
         URLS, "Additional URLs that serve only /metrics, /health, /livez and /readyz."
-    ),
-    "log-level": MONITORING.option("LEVEL", "Lowest level to log: debug, info, warn or error. [default: info]"),
-    "trace": MONITORING.option("FILE", "Record every Raft step in this file, for `raftproof judge trace`."),
-}
+    )
+    log_level: str | None = MONITORING.option(
+        "LEVEL", "Lowest level to log: debug, info, warn or error. [default: info]"
+    )
+    trace: str | None = MONITORING.option("FILE", "Record every Raft step in this file, for `raftproof judge trace`.")
+
+
+OPTIONS = {name.replace("_", "-"): option for name, option in ServeOptions.declarations().items() if not option.hidden}
 
 BOOLEAN_OPTIONS = {name for name, option in OPTIONS.items() if option.metavar == BOOL}
 
@@ -143,7 +160,7 @@ def translate_arguments(arguments: Sequence[str]) -> list[str]:
     return translated
 
 
-def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = None, **values: str | None) -> int:
+def serve(options: ServeOptions) -> int:
     """Run one server of a replicated key-value store with etcd's API.
 
     The server runs the same Raft code that `raftproof check` explores. Clients use it like etcd: through etcdctl,
@@ -169,8 +186,8 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
         from raftimpl.etcd.server.config.options import configuration_of, options_in, options_of
         from raftimpl.node.errors import ConfigurationError
 
-    given = {name.replace("_", "-"): value for name, value in values.items() if value is not None}
-    for option in etcd_only or ():
+    given = {name.replace("_", "-"): value for name, value in options.to_dict().items()}
+    for option in given.pop("etcd-only", ()):
         name, _, value = option.partition("=")
         given[name] = value
     defaults, unknown_variables = from_environment(os.environ, OPTIONS)
@@ -183,17 +200,3 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
     except ConfigurationError as error:
         raise UsageError(str(error)) from error
     return process.run(configuration)
-
-
-def signature_with_options() -> Signature:
-    """Return the signature from which typer reads the options of `serve`: OPTIONS take the place of `**values`."""
-    parameters = [signature(serve).parameters["etcd_only"]]
-    for name, option in OPTIONS.items():
-        annotation = Annotated[str | None, option]
-        parameters.append(
-            Parameter(name.replace("-", "_"), Parameter.KEYWORD_ONLY, default=None, annotation=annotation)
-        )
-    return Signature(parameters)
-
-
-serve.__signature__ = signature_with_options()  # type: ignore[attr-defined]

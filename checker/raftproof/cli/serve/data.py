@@ -1,9 +1,6 @@
 """`raftproof data`: inspect or salvage a data directory."""
 
 from pathlib import Path
-from typing import Annotated
-
-import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS, exit_code
@@ -11,18 +8,15 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve.command import SERVER
 from raftproof.common.files import require_writable
 
-DIRECTORIES = typer.Argument(
-    metavar="DIR...",
-    help="Data directories written by `raftproof serve` or by the raftimpl library. The servers that use them must be "
-    "stopped.",
-)
-DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is not modified.")
-TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty directory for the copy.")
-NAME = SERVER.option("NAME", "The server's name. You need this option only if the file `identity` in DIR is lost.")
-
 
 def inspect(
-    directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None, verbose: o.VerboseOption = False
+    directories: list[Path] = o.argument(
+        "DIR...",
+        "Data directories written by `raftproof serve` or by the raftimpl library. The servers that use them must be "
+        "stopped.",
+    ),
+    json: str | None = o.JSON,
+    verbose: bool = o.VERBOSE,
 ) -> int:
     """Check data directories for damage, and show which log entries `raftproof data salvage` would keep or lose.
 
@@ -56,10 +50,12 @@ def inspect(
 
 
 def salvage(
-    directory: Annotated[Path, DIRECTORY],
-    target: Annotated[Path, TARGET],
-    name: Annotated[str | None, NAME] = None,
-    json: o.JsonOption = None,
+    directory: Path = o.argument("DIR", "The damaged data directory. It is not modified."),
+    target: Path = o.argument("NEW_DIR", "A new or empty directory for the copy."),
+    name: str | None = SERVER.option(
+        "NAME", "The server's name. You need this option only if the file `identity` in DIR is lost."
+    ),
+    json: str | None = o.JSON,
 ) -> int:
     """Copy the readable data from a damaged data directory, so that you can start a new cluster from the copy.
 

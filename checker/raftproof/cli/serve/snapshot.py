@@ -4,33 +4,23 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, BinaryIO
+from typing import BinaryIO
 
 import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.serve.command import OPTIONS, SERVER
+from raftproof.cli.serve.command import SERVER, ServeOptions
 from raftproof.common.errors import UsageError
 from raftproof.common.files import open_without_waiting, require_writable
 
 BACKUP = o.OptionGroup("The backup")
 
-FILE = typer.Argument(metavar="FILE", help="A backup file from `etcdctl snapshot save`.")
-DATA_DIR = SERVER.option("DIR", "The data directory to create. [default: NAME.raftproof]")
-SKIP_HASH_CHECK = BACKUP.flag("Accept a backup that has no integrity hash.", "--skip-hash-check")
-BUMP_REVISION = BACKUP.option(
-    "N", "Add N to the store's revision, so that clients never see the revision go backwards."
-)
-MARK_COMPACTED = BACKUP.flag(
-    "After --bump-revision has raised the store's revision, mark all earlier revisions as compacted. The two options "
-    "must be used together.",
-    "--mark-compacted",
-)
+FILE = o.argument("FILE", "A backup file from `etcdctl snapshot save`.")
 
 
-def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
+def status(file: Path = FILE, json: str | None = o.JSON) -> int:
     """Verify a backup, and print its hash, revision, number of keys and size.
 
     To compare a backup with a running server, use `etcdctl endpoint hashkv`. It computes the same hash, but prints it
@@ -58,15 +48,21 @@ def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
 
 
 def restore(
-    file: Annotated[Path, FILE],
-    name: Annotated[str | None, OPTIONS["name"]] = None,
-    data_dir: Annotated[str | None, DATA_DIR] = None,
-    initial_cluster: Annotated[str | None, OPTIONS["initial-cluster"]] = None,
-    initial_cluster_token: Annotated[str | None, OPTIONS["initial-cluster-token"]] = None,
-    initial_advertise_peer_urls: Annotated[str | None, OPTIONS["initial-advertise-peer-urls"]] = None,
-    skip_hash_check: Annotated[bool, SKIP_HASH_CHECK] = False,
-    bump_revision: Annotated[int, BUMP_REVISION] = 0,
-    mark_compacted: Annotated[bool, MARK_COMPACTED] = False,
+    file: Path = FILE,
+    name: str | None = ServeOptions.name,
+    data_dir: str | None = SERVER.option("DIR", "The data directory to create. [default: NAME.raftproof]"),
+    initial_cluster: str | None = ServeOptions.initial_cluster,
+    initial_cluster_token: str | None = ServeOptions.initial_cluster_token,
+    initial_advertise_peer_urls: str | None = ServeOptions.initial_advertise_peer_urls,
+    skip_hash_check: bool = BACKUP.flag("Accept a backup that has no integrity hash.", "--skip-hash-check"),
+    bump_revision: int = BACKUP.option(
+        "N", "Add N to the store's revision, so that clients never see the revision go backwards.", default=0
+    ),
+    mark_compacted: bool = BACKUP.flag(
+        "After --bump-revision has raised the store's revision, mark all earlier revisions as compacted. The two "
+        "options must be used together.",
+        "--mark-compacted",
+    ),
 ) -> int:
     """Restore a backup into a new data directory, for one server of a new cluster.
 

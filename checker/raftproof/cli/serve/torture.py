@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING
 
 import typer
 
@@ -39,6 +39,7 @@ SECONDS = RUNS.option(
     "SECONDS",
     "How long each run injects faults. With --simulated, this is instead an alternative to --runs: new runs start "
     "until the time is up.",
+    default=60.0,
 )
 SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")
@@ -47,20 +48,20 @@ KEEP = o.OUTPUT.option("DIR", "Keep the logs and recordings of a failed run here
 
 
 def torture(
-    servers: Annotated[int, CLUSTER.option("N", "Number of servers.")] = 3,
-    simulated: Annotated[bool, SIMULATED] = False,
-    rules: Annotated[str | None, RULES] = None,
-    mutant: Annotated[str | None, MUTANT] = None,
-    cut: Annotated[str | None, CUT] = None,
-    seconds: Annotated[float, SECONDS] = 60.0,
-    seed: Annotated[int | None, SEED] = None,
-    runs: Annotated[int | None, RUN_COUNT] = None,
-    faults: Annotated[int | None, FAULTS] = None,
-    workers: o.WorkersOption = None,
-    ray: o.RayOption = None,
-    keep: Annotated[Path | None, KEEP] = None,
-    json: o.JsonOption = None,
-    verbose: o.VerboseOption = False,
+    servers: int = CLUSTER.option("N", "Number of servers.", default=3),
+    simulated: bool = SIMULATED,
+    rules: str | None = RULES,
+    mutant: str | None = MUTANT,
+    cut: str | None = CUT,
+    seconds: float = SECONDS,
+    seed: int | None = SEED,
+    runs: int | None = RUN_COUNT,
+    faults: int | None = FAULTS,
+    workers: int | None = o.WORKERS,
+    ray: str | None = o.RAY,
+    keep: Path | None = KEEP,
+    json: str | None = o.JSON,
+    verbose: bool = o.VERBOSE,
 ) -> int:
     """Run whole clusters under random crashes, network faults and disk faults, and check that they stay correct.
 

@@ -1,8 +1,9 @@
 """`raftproof explorer`: step through a cluster, or through a saved file, in the browser."""
 
 from contextlib import ExitStack, closing
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Any
 
 import typer
 
@@ -13,7 +14,10 @@ from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.rules import variant_name
 from raftproof.checking.report.raft_narrator import narrator_for
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import named_bounds, parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.bounds import (
+    BoundOptions,
+    bound_defaults,
+)
 from raftproof.cli.check.explorer.pages import (
     ExplorerPage,
     cluster_page,
@@ -34,37 +38,37 @@ DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 
 PAGE = o.OptionGroup("Page")
 
-FILE = typer.Argument(
-    metavar="[FILE]",
-    help="A saved counterexample, a run saved by `judge adapter`, a trace, or a model's .py file.",
-)
-ADAPTER = o.SUBJECT.option(
-    "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
-)
-AT = PAGE.option(
-    "ADDRESS",
-    "Open the explorer at this state. To get a state's ADDRESS, view that state in the explorer and copy what follows "
-    "the # in the URL. For a trace, ADDRESS is a step number.",
-)
-HTML = PAGE.option(
-    "FILE", "Write a standalone HTML page that shows the steps, instead of starting a web server.", "--html"
-)
+
+@dataclass(frozen=True)
+class ExplorerOptions(BoundOptions):
+    """The options of `explorer`."""
+
+    DEFAULTS = bound_defaults(**DEFAULT_BOUNDS)
+
+    file: Path | None = o.argument(
+        "[FILE]",
+        "A saved counterexample, a run saved by `judge adapter`, a trace, or a model's .py file.",
+        default=None,
+    )
+    rules: str | None = o.RULES
+    mutant: str | None = o.MUTANT
+    adapter: str | None = o.SUBJECT.option(
+        "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
+    )
+    settings: list[str] | None = o.SET
+    at: str | None = PAGE.option(
+        "ADDRESS",
+        "Open the explorer at this state. To get a state's ADDRESS, view that state in the explorer and copy what "
+        "follows the # in the URL. For a trace, ADDRESS is a step number.",
+    )
+    html_file: Path | None = PAGE.option(
+        "FILE", "Write a standalone HTML page that shows the steps, instead of starting a web server.", "--html"
+    )
+    port: int = PAGE.option("PORT", "Port to listen on at 127.0.0.1; 0 picks a free port.", default=0)
+    browser: bool = PAGE.flag("Open the page in your default browser.", default=True)
 
 
-@with_bounds(DEFAULT_BOUNDS)
-def explorer(
-    context: typer.Context,
-    file: Annotated[Path | None, FILE] = None,
-    rules: o.RulesOption = None,
-    mutant: o.MutantOption = None,
-    adapter: Annotated[str | None, ADAPTER] = None,
-    settings: o.SetOption = None,
-    at: Annotated[str | None, AT] = None,
-    html_file: Annotated[Path | None, HTML] = None,
-    port: Annotated[int, PAGE.option("PORT", "Port to listen on at 127.0.0.1; 0 picks a free port.")] = 0,
-    browser: Annotated[bool, PAGE.flag("Open the page in your default browser.")] = True,
-    **bound_options: Any,
-) -> int:
+def explorer(options: ExplorerOptions) -> int:
     """Step through a Raft cluster, or a saved counterexample, in your browser.
 
     Each click runs one step of the real implementation, and the page shows the servers, their messages, and which
@@ -87,37 +91,38 @@ def explorer(
       raftproof explorer --adapter ./adapter
       raftproof explorer cluster.jsonl --html cluster.html
     """
-    require_writable(html_file)
-    bounds = parse_bounds(bound_options)
-    named = named_bounds(context) if file is None else set()
-    is_live = html_file is None
-    is_model = is_model_file(str(file))
+    require_writable(options.html_file)
+    bounds = options.parse_bounds()
+    named = options.named_bounds if options.file is None else set()
+    is_live = options.html_file is None
+    is_model = is_model_file(str(options.file))
     if is_model:
-        refuse_for_model(context, {"file", "settings", "at", "html_file", "port", "browser"})
-    elif settings:
+        options.refuse_for_model({"file", "settings", "at", "html_file", "port", "browser"})
+    elif options.settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
-    if adapter is not None and (rules or mutant):
+    if options.adapter is not None and (options.rules or options.mutant):
         raise UsageError("--rules and --mutant cannot be combined with --adapter")
-    if file is not None and (mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
-        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
+    if options.file is not None and (options.mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
+        raise UsageError(f"{options.file} has its own rules and bounds: leave out these options")
     with ExitStack() as running:
         if is_model:
-            model = load_model(str(file), settings or ())
+            model = load_model(str(options.file), options.settings or ())
             running.enter_context(blaming(model))
             narrator = narrator_for(model.system, model.properties)
-            shown = cluster_page(Explorer(model.system, model.properties, narrator), at, is_live)
-        elif adapter is not None:
-            process = running.enter_context(closing(AdapterProcess(adapter)))
-            shown = library_page(process, file or bounds, at, is_live, named)
-        elif file is None:
-            shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules), named=named), at, is_live)
+            shown = cluster_page(Explorer(model.system, model.properties, narrator), options.at, is_live)
+        elif options.adapter is not None:
+            process = running.enter_context(closing(AdapterProcess(options.adapter)))
+            shown = library_page(process, options.file or bounds, options.at, is_live, named)
+        elif options.file is None:
+            variant = variant_name(options.mutant, options.rules)
+            shown = cluster_page(RaftExplorer(bounds, variant, named=named), options.at, is_live)
         else:
-            shown = page_of_file(file, rules, at, is_live)
-        if html_file:
-            write_file(html_file, html(shown.page))
-            typer.echo(printable(f"{html_file}: {shown.page.narration.title}"))
+            shown = page_of_file(options.file, options.rules, options.at, is_live)
+        if options.html_file:
+            write_file(options.html_file, html(shown.page))
+            typer.echo(printable(f"{options.html_file}: {shown.page.narration.title}"))
         else:
-            serve(shown.page, shown.explorer, port, browser)
+            serve(shown.page, shown.explorer, options.port, options.browser)
     return SUCCESS
 
 

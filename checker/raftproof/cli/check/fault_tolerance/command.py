@@ -1,8 +1,8 @@
 """`raftproof fault-tolerance`: do writes resume under a lasting fault, and how many servers may fail?"""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
 
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft.fault_tolerance import RUNS, explore_failures, require_time, runs_with_changes
@@ -20,6 +20,7 @@ from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import exploration_progress, status_on_stderr
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.budget import Budget, SearchLimits
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
@@ -29,61 +30,57 @@ CLUSTER = o.OptionGroup("The cluster")
 FAULT = o.OptionGroup("A lasting fault")
 TABLE = o.OptionGroup("The table of failures")
 
-SERVERS = CLUSTER.option(
-    "N",
-    "The number of servers. [default: every cluster size up to --max-servers, or 3 if you specify a fault such as "
-    "--cut]",
-)
-PRE_VOTE = CLUSTER.flag(
-    "Use PreVote: a server starts an election only if it could win. [default: both settings are tried]"
-)
-CUT = FAULT.option(
-    "LINKS", "Cut these links. 0-2 cuts both directions between s0 and s2; '1>0' drops only the messages from s1 to s0."
-)
-LINKS = FAULT.option("LINKS", "Keep only these links, such as 0-1,1-2, and cut all others.")
-PAUSE = FAULT.option(
-    "PAUSES",
-    "Pause servers periodically. For example, 1,2:0.7/2 pauses s1 and s2 for 0.7 election timeouts, once every 2 "
-    "election timeouts.",
-)
-STALE = FAULT.option("SERVERS", "Servers whose logs lack the latest write when the fault begins, or 'none'.")
-RUN_COUNT = FAULT.option(
-    "N",
-    "The number of random runs for estimating when writes resume. [default: between 20 and 200, depending on how long "
-    "a run takes]",
-)
-MAX_SERVERS = TABLE.option(
-    "N", "The largest cluster whose fault tolerance is checked. [default: 5, or 3 if you use --changes]"
-)
-PICTURE = o.OUTPUT.option("FILE", "Draw the servers and the cut links in this SVG file.")
 
 FAULT_OPTIONS = "--cut, --links, --down or --pause"
 
 
-def fault_tolerance(
-    servers: Annotated[int | None, SERVERS] = None,
-    pre_vote: Annotated[bool | None, PRE_VOTE] = None,
-    cut: Annotated[list[str] | None, CUT] = None,
-    links: Annotated[list[str] | None, LINKS] = None,
-    down: Annotated[
-        list[str] | None, FAULT.option("SERVERS", "Servers that go down without warning, such as 0,3.")
-    ] = None,
-    pause: Annotated[str | None, PAUSE] = None,
-    leader: Annotated[str | None, FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")] = None,
-    stale: Annotated[list[str] | None, STALE] = None,
-    runs: Annotated[int | None, RUN_COUNT] = None,
-    max_servers: Annotated[int | None, MAX_SERVERS] = None,
-    changes: Annotated[
-        int, TABLE.option("N", "Let the cluster make up to N membership changes before servers fail.")
-    ] = 0,
-    rules: o.RulesOption = None,
-    mutant: o.MutantOption = None,
-    max_seconds: o.MaxSecondsOption = None,
-    workers: o.WorkersOption = None,
-    picture: Annotated[Path | None, PICTURE] = None,
-    json: o.JsonOption = None,
-    verbose: o.VerboseOption = False,
-) -> int:
+@dataclass(frozen=True)
+class FaultToleranceOptions(OptionsRecord):
+    """The options of `fault-tolerance`."""
+
+    servers: int | None = CLUSTER.option(
+        "N",
+        "The number of servers. [default: every cluster size up to --max-servers, or 3 if you specify a fault such as "
+        "--cut]",
+    )
+    pre_vote: bool | None = CLUSTER.flag(
+        "Use PreVote: a server starts an election only if it could win. [default: both settings are tried]",
+        default=None,
+    )
+    cut: list[str] | None = FAULT.option(
+        "LINKS",
+        "Cut these links. 0-2 cuts both directions between s0 and s2; '1>0' drops only the messages from s1 to s0.",
+    )
+    links: list[str] | None = FAULT.option("LINKS", "Keep only these links, such as 0-1,1-2, and cut all others.")
+    down: list[str] | None = FAULT.option("SERVERS", "Servers that go down without warning, such as 0,3.")
+    pause: str | None = FAULT.option(
+        "PAUSES",
+        "Pause servers periodically. For example, 1,2:0.7/2 pauses s1 and s2 for 0.7 election timeouts, once every 2 "
+        "election timeouts.",
+    )
+    leader: str | None = FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")
+    stale: list[str] | None = FAULT.option(
+        "SERVERS", "Servers whose logs lack the latest write when the fault begins, or 'none'."
+    )
+    runs: int | None = FAULT.option(
+        "N",
+        "The number of random runs for estimating when writes resume. [default: between 20 and 200, depending on how "
+        "long a run takes]",
+    )
+    max_servers: int | None = TABLE.option(
+        "N", "The largest cluster whose fault tolerance is checked. [default: 5, or 3 if you use --changes]"
+    )
+    changes: int = TABLE.option("N", "Let the cluster make up to N membership changes before servers fail.", default=0)
+    rules: str | None = o.RULES
+    mutant: str | None = o.MUTANT
+    max_seconds: float | None = o.MAX_SECONDS
+    workers: int | None = o.WORKERS
+    picture: Path | None = o.OUTPUT.option("FILE", "Draw the servers and the cut links in this SVG file.")
+    json: str | None = o.JSON
+    verbose: bool = o.VERBOSE
+
+
+def fault_tolerance(options: FaultToleranceOptions) -> int:
     """Find out how soon writes resume, if at all, when links stay cut or servers stay down. If you specify no fault,
     print how many server failures each cluster size survives.
 
@@ -113,20 +110,23 @@ def fault_tolerance(
       raftproof fault-tolerance --max-servers 2 --mutant half-rounded-up
       raftproof fault-tolerance --changes 1
     """
-    variant = variant_name(mutant, rules)
+    variant = variant_name(options.mutant, options.rules)
     variant_named(variant)  # rejects an unknown mutant before any progress is printed
-    require_writable(json, picture)
-    pre_votes = (True, False) if pre_vote is None else (pre_vote,)
-    if not (cut or links or down) and pause is None:
-        reject_options(f"needs a fault: add {FAULT_OPTIONS}", leader=leader, stale=stale, runs=runs, picture=picture)
-        return print_table(
-            servers, max_servers, changes, sorted(pre_votes), variant, max_seconds, workers, json, verbose
-        )
-    reject_options(f"cannot be combined with {FAULT_OPTIONS}", max_servers=max_servers, changes=changes or None)
-    o.require_range("--runs", runs, 1)
-    scenario = parse_scenario(servers, join(cut), join(links), join(down), pause, leader, join(stale))
-    answer = FaultAnswer(scenario, variant, is_leader_given=leader is not None, are_logs_given=bool(stale))
-    return print_answer(answer, pre_votes, runs, max_seconds, picture, json, verbose)
+    require_writable(options.json, options.picture)
+    pre_votes = (True, False) if options.pre_vote is None else (options.pre_vote,)
+    if not (options.cut or options.links or options.down) and options.pause is None:
+        for name in ("leader", "stale", "runs", "picture"):
+            if name in options.given:
+                raise UsageError(f"--{name} needs a fault: add {FAULT_OPTIONS}")
+        return print_table(sorted(pre_votes), variant, options)
+    options.refuse(["max_servers", "changes"] if options.changes else ["max_servers"], FAULT_OPTIONS)
+    o.require_range("--runs", options.runs, 1)
+    cut, links, down, stale = map(join, (options.cut, options.links, options.down, options.stale))
+    scenario = parse_scenario(options.servers, cut, links, down, options.pause, options.leader, stale)
+    answer = FaultAnswer(
+        scenario, variant, is_leader_given=options.leader is not None, are_logs_given=bool(options.stale)
+    )
+    return print_answer(answer, pre_votes, options)
 
 
 def join(values: list[str] | None) -> str | None:
@@ -134,55 +134,31 @@ def join(values: list[str] | None) -> str | None:
     return ",".join(values) if values else None
 
 
-def reject_options(reason: str, **options: object) -> None:
-    for name, value in options.items():
-        if value is not None:
-            raise UsageError(f"--{name.replace('_', '-')} {reason}")
-
-
-def print_answer(
-    answer: FaultAnswer,
-    pre_votes: Sequence[bool],
-    runs: int | None,
-    max_seconds: float | None,
-    picture: Path | None,
-    json: str | None,
-    verbose: bool,
-) -> int:
+def print_answer(answer: FaultAnswer, pre_votes: Sequence[bool], options: FaultToleranceOptions) -> int:
     with status_on_stderr("fault-tolerance") as status:
-        limits = SearchLimits(max_seconds=max_seconds)
+        limits = SearchLimits(max_seconds=options.max_seconds)
         budget = Budget(limits, lambda progress: status.show(f"running the cluster ({progress.seconds:.0f} s)"))
-        find_answer(answer, pre_votes, runs, lambda: require_time(budget), status.announce)
+        find_answer(answer, pre_votes, options.runs, lambda: require_time(budget), status.announce)
     code = exit_code(answer.conclusion)
-    if picture:
-        write_file(picture, answer_picture(answer))
-    write_document("recovery", answer_document(answer), json)
-    print_text(answer_text(answer, verbose), json)
+    if options.picture:
+        write_file(options.picture, answer_picture(answer))
+    write_document("recovery", answer_document(answer), options.json)
+    print_text(answer_text(answer, options.verbose), options.json)
     return code
 
 
-def print_table(
-    servers: int | None,
-    max_servers: int | None,
-    changes: int,
-    pre_votes: Sequence[bool],
-    variant: str | None,
-    max_seconds: float | None,
-    workers: int | None,
-    json: str | None,
-    verbose: bool,
-) -> int:
-    runs = runs_with_changes(changes) if changes else RUNS
-    o.require_range("--max-servers", max_servers, 1, max(runs))
-    o.require_range("--servers", servers, 1, max(runs))
-    if servers and max_servers:
+def print_table(pre_votes: Sequence[bool], variant: str | None, options: FaultToleranceOptions) -> int:
+    runs = runs_with_changes(options.changes) if options.changes else RUNS
+    o.require_range("--max-servers", options.max_servers, 1, max(runs))
+    o.require_range("--servers", options.servers, 1, max(runs))
+    if options.servers and options.max_servers:
         raise UsageError("--servers cannot be combined with --max-servers: give one cluster size, or the largest")
-    sizes = [servers] if servers else range(1, (max_servers or max(runs)) + 1)
-    with status_on_stderr("fault-tolerance") as status, tasks_on(workers) as tasks:
+    sizes = [options.servers] if options.servers else range(1, (options.max_servers or max(runs)) + 1)
+    with status_on_stderr("fault-tolerance") as status, tasks_on(options.workers) as tasks:
         table = explore_failures(
             sizes,
             variant or Raft,
-            max_seconds,
+            options.max_seconds,
             lambda progress: status.show(exploration_progress(progress), at_once=bool(progress.note)),
             runs,
             pre_votes,
@@ -190,6 +166,6 @@ def print_table(
             on_row=lambda row: status.announce(row_summary(row)),
         )
     code = exit_code(table.conclusion)
-    write_document("failures", document_of(table, max(sizes), variant), json)
-    print_text(fault_tolerance_text(table, sizes, variant, verbose), json)
+    write_document("failures", document_of(table, max(sizes), variant), options.json)
+    print_text(fault_tolerance_text(table, sizes, variant, options.verbose), options.json)
     return code

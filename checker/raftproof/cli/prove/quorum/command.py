@@ -1,12 +1,10 @@
 """`raftproof prove quorum`: the theorems about majorities, your own rules, and deployments in zones."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any
-
-import typer
+from typing import Any
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
@@ -14,6 +12,7 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.quorum.sources import ONE_ZONE, in_one_zone, names_in, read_sources
+from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.common.report.wrapping import keep_verdict_on_screen
@@ -46,82 +45,6 @@ SERVERS = o.OptionGroup("One deployment")
 FAILURES = o.OptionGroup("Failures")
 CHANGE = o.OptionGroup("A change of the deployment")
 
-COUNT = typer.Argument(metavar="[SERVERS]", help="Short for --servers: `prove quorum 5` is about five servers.")
-RULE = RULES.option("RULE", "The quorum rule for both elections and commits. [default: a majority]")
-ELECTION_RULE = RULES.option("RULE", "The quorum rule for elections.")
-COMMIT_RULE = RULES.option("RULE", "The quorum rule for commits.")
-READ_RULE = RULES.option(
-    "RULE", "The quorum rule for reads, in a store whose clients read from several servers and use the newest value."
-)
-WRITE_RULE = RULES.option(
-    "RULE", "The quorum rule for writes in a store without elections, such as Aurora. Implies --fixed-members."
-)
-FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of a fast quorum, as in Fast Paxos. Implies --fixed-members.")
-BYZANTINE = EVERY_SIZE.option(
-    "FORMULA",
-    "The number of servers that may be Byzantine, such as (n-1)//3. Any two quorums must then share a server that "
-    "is not Byzantine. Implies --fixed-members.",
-)
-FIXED_MEMBERS = EVERY_SIZE.flag("Assume that the membership never changes.", "--fixed-members")
-SIZE = SERVERS.option(
-    "N",
-    "The servers, as a count (5), as a list of names or addresses (a,b,c), or as a file from `etcdctl member list`.",
-)
-ZONES = SERVERS.option(
-    "ZONES",
-    "The servers in each zone, as counts (2,2,1 or east=2,west=1), as names (east=a+b,west=c or g1=1+2,g2=3+4), or as "
-    "a file from `kubectl get nodes -o json`.",
-)
-WEIGHTS = SERVERS.option(
-    "W,W,...",
-    "The number of votes that each server has. In a quorum formula such as n//2+1, n then counts votes instead of "
-    "servers.",
-)
-WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but stores no data (repeatable).")
-LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
-DOWN = FAILURES.option("SERVERS", "The names of failed servers or zones, such as s0,s1. All others are assumed to run.")
-SURVIVE = FAILURES.option(
-    "LOSS",
-    "A failure to survive (repeatable): `2` for any two servers, `zone` for any one zone, or `zone+server` for a zone "
-    "and one more server. `rack` and `region` work like `zone`.",
-)
-SERVER_FAILURE = FAILURES.option(
-    "P",
-    "Compute the availability, assuming that each server is down with probability P, such as 0.01 or 1%. To give "
-    "one server its own probability, write 1%,s4=5%.",
-)
-ZONE_FAILURE = FAILURES.option(
-    "P",
-    "Compute the availability, assuming that each zone is down with probability P, such as 1%. To add a 0.1% "
-    "chance that the whole region eu is down, write 1%,eu=0.1%.",
-)
-SMALLEST = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
-MAX_ZONES = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")
-REPLACE = CHANGE.option(
-    "SERVER", "Plan how to replace this server (repeatable). To name the new server, write OLD=NEW.", "--replace"
-)
-TO = CHANGE.option(
-    "ZONES",
-    "Plan how to move to this new deployment. For example, `--servers 3 --to 5` adds two servers, and "
-    "`--zones 1,1,1 --to 2,2,1` adds one to each of the first two zones. If you lower a count, the servers listed "
-    "in --down are removed first. You can also list the servers by name, as in `--to a,b,d`.",
-)
-TO_RULE = CHANGE.option("RULE", "Plan how to switch to this quorum rule, for both elections and commits.")
-PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
-NO_JOINT = CHANGE.flag(
-    "Plan for etcd: change one server at a time, without joint consensus. If etcd may refuse the plan, the verdict is "
-    "inconclusive.",
-    "--no-joint",
-)
-TEMPORARY = CHANGE.option(
-    "ZONES",
-    "Zones where a temporary server may be added (at most one per zone), or 'none'. Some membership changes need "
-    "temporary servers to stay safe. You may name new zones. [default: all zones]",
-)
-PICTURE = o.OUTPUT.option(
-    "FILE",
-    "Draw the servers and zones in this SVG file. The picture marks failures, and any quorums that do not overlap.",
-)
 
 ROLES = ("witness", "learner")
 
@@ -136,38 +59,106 @@ OPTIONS_OF = {
 """The options of each question, apart from the rules."""
 
 
-def prove_quorum(
-    count: Annotated[str | None, COUNT] = None,
-    rule: Annotated[str | None, RULE] = None,
-    election_rule: Annotated[str | None, ELECTION_RULE] = None,
-    commit_rule: Annotated[str | None, COMMIT_RULE] = None,
-    read_rule: Annotated[str | None, READ_RULE] = None,
-    write_rule: Annotated[str | None, WRITE_RULE] = None,
-    servers: Annotated[list[str] | None, SIZE] = None,
-    zones: Annotated[list[str] | None, ZONES] = None,
-    weights: Annotated[str | None, WEIGHTS] = None,
-    witness: Annotated[list[str] | None, WITNESS] = None,
-    learner: Annotated[list[str] | None, LEARNER] = None,
-    down: Annotated[list[str] | None, DOWN] = None,
-    survive: Annotated[list[str] | None, SURVIVE] = None,
-    server_failure: Annotated[str | None, SERVER_FAILURE] = None,
-    zone_failure: Annotated[str | None, ZONE_FAILURE] = None,
-    smallest: Annotated[bool, SMALLEST] = False,
-    max_zones: Annotated[int | None, MAX_ZONES] = None,
-    replace: Annotated[list[str] | None, REPLACE] = None,
-    to: Annotated[str | None, TO] = None,
-    to_rule: Annotated[str | None, TO_RULE] = None,
-    promote: Annotated[list[str] | None, PROMOTE] = None,
-    no_joint: Annotated[bool, NO_JOINT] = False,
-    temporary: Annotated[str | None, TEMPORARY] = None,
-    fast_rule: Annotated[str | None, FAST_RULE] = None,
-    byzantine: Annotated[str | None, BYZANTINE] = None,
-    fixed_members: Annotated[bool, FIXED_MEMBERS] = False,
-    picture: Annotated[Path | None, PICTURE] = None,
-    smtlib: Annotated[Path | None, SMTLIB] = None,
-    json: o.JsonOption = None,
-    verbose: o.VerboseOption = False,
-) -> int:
+@dataclass(frozen=True)
+class ProveQuorumOptions(OptionsRecord):
+    """The options of `prove quorum`."""
+
+    count: str | None = o.argument(
+        "[SERVERS]", "Short for --servers: `prove quorum 5` is about five servers.", default=None
+    )
+    rule: str | None = RULES.option("RULE", "The quorum rule for both elections and commits. [default: a majority]")
+    election_rule: str | None = RULES.option("RULE", "The quorum rule for elections.")
+    commit_rule: str | None = RULES.option("RULE", "The quorum rule for commits.")
+    read_rule: str | None = RULES.option(
+        "RULE",
+        "The quorum rule for reads, in a store whose clients read from several servers and use the newest value.",
+    )
+    write_rule: str | None = RULES.option(
+        "RULE", "The quorum rule for writes in a store without elections, such as Aurora. Implies --fixed-members."
+    )
+    servers: list[str] | None = SERVERS.option(
+        "N",
+        "The servers, as a count (5), as a list of names or addresses (a,b,c), or as a file from `etcdctl member "
+        "list`.",
+    )
+    zones: list[str] | None = SERVERS.option(
+        "ZONES",
+        "The servers in each zone, as counts (2,2,1 or east=2,west=1), as names (east=a+b,west=c or g1=1+2,g2=3+4), or "
+        "as a file from `kubectl get nodes -o json`.",
+    )
+    weights: str | None = SERVERS.option(
+        "W,W,...",
+        "The number of votes that each server has. In a quorum formula such as n//2+1, n then counts votes instead of "
+        "servers.",
+    )
+    witness: list[str] | None = SERVERS.option(
+        "SERVER", "Make this server a witness, which votes but stores no data (repeatable)."
+    )
+    learner: list[str] | None = SERVERS.option(
+        "SERVER", "Make this server a learner, which does not vote (repeatable)."
+    )
+    down: list[str] | None = FAILURES.option(
+        "SERVERS", "The names of failed servers or zones, such as s0,s1. All others are assumed to run."
+    )
+    survive: list[str] | None = FAILURES.option(
+        "LOSS",
+        "A failure to survive (repeatable): `2` for any two servers, `zone` for any one zone, or `zone+server` for a "
+        "zone and one more server. `rack` and `region` work like `zone`.",
+    )
+    server_failure: str | None = FAILURES.option(
+        "P",
+        "Compute the availability, assuming that each server is down with probability P, such as 0.01 or 1%. To give "
+        "one server its own probability, write 1%,s4=5%.",
+    )
+    zone_failure: str | None = FAILURES.option(
+        "P",
+        "Compute the availability, assuming that each zone is down with probability P, such as 1%. To add a 0.1% "
+        "chance that the whole region eu is down, write 1%,eu=0.1%.",
+    )
+    smallest: bool = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
+    max_zones: int | None = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")
+    replace: list[str] | None = CHANGE.option(
+        "SERVER", "Plan how to replace this server (repeatable). To name the new server, write OLD=NEW.", "--replace"
+    )
+    to: str | None = CHANGE.option(
+        "ZONES",
+        "Plan how to move to this new deployment. For example, `--servers 3 --to 5` adds two servers, and `--zones "
+        "1,1,1 --to 2,2,1` adds one to each of the first two zones. If you lower a count, the servers listed in --down "
+        "are removed first. You can also list the servers by name, as in `--to a,b,d`.",
+    )
+    to_rule: str | None = CHANGE.option(
+        "RULE", "Plan how to switch to this quorum rule, for both elections and commits."
+    )
+    promote: list[str] | None = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
+    no_joint: bool = CHANGE.flag(
+        "Plan for etcd: change one server at a time, without joint consensus. If etcd may refuse the plan, the verdict "
+        "is inconclusive.",
+        "--no-joint",
+    )
+    temporary: str | None = CHANGE.option(
+        "ZONES",
+        "Zones where a temporary server may be added (at most one per zone), or 'none'. Some membership changes need "
+        "temporary servers to stay safe. You may name new zones. [default: all zones]",
+    )
+    fast_rule: str | None = EVERY_SIZE.option(
+        "FORMULA", "The size of a fast quorum, as in Fast Paxos. Implies --fixed-members."
+    )
+    byzantine: str | None = EVERY_SIZE.option(
+        "FORMULA",
+        "The number of servers that may be Byzantine, such as (n-1)//3. Any two quorums must then share a server that "
+        "is not Byzantine. Implies --fixed-members.",
+    )
+    fixed_members: bool = EVERY_SIZE.flag("Assume that the membership never changes.", "--fixed-members")
+    picture: Path | None = o.OUTPUT.option(
+        "FILE",
+        "Draw the servers and zones in this SVG file. The picture marks failures, and any quorums that do not overlap.",
+    )
+    smtlib: Path | None = SMTLIB
+    json: str | None = o.JSON
+    verbose: bool = o.VERBOSE
+
+
+def prove_quorum(options: ProveQuorumOptions) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
 
     If you describe a deployment with --servers or --zones, the command counts how many failures the deployment
@@ -222,23 +213,25 @@ def prove_quorum(
       raftproof prove quorum --zones 2,2,2 --read-rule 3 --write-rule 4
       raftproof prove quorum --rule "(2*n+2)//3" --byzantine "(n-1)//3"
     """
-    given = {name: value for name, value in locals().items() if value is not None and value is not False}
+    given = {name: value for name, value in options.to_dict().items() if value is not False}
     for output_option in ("json", "smtlib", "verbose"):
         given.pop(output_option, None)
     if "count" in given:
-        if servers or zones:
-            raise UsageError(f"unexpected argument {count!r}: --servers or --zones already describes the servers")
+        if options.servers or options.zones:
+            raise UsageError(
+                f"unexpected argument {options.count!r}: --servers or --zones already describes the servers"
+            )
         given["servers"] = [given.pop("count")]
     kinds = ("rule", "election_rule", "commit_rule", "read_rule", "write_rule")
     rules = {name: given.pop(name) for name in kinds if name in given}
     rules |= {
         name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)", "majority(N)")
     }
-    require_writable(json, picture)
+    require_writable(options.json, options.picture)
     with interruptible_z3():
-        report = prove_and_export(partial(answer, rules, given, verbose), smtlib)
-    write_document("proof", report.document, json)
-    print_text(keep_verdict_on_screen(report.text) if rules or given else report.text, json)
+        report = prove_and_export(partial(answer, rules, given, options.verbose), options.smtlib)
+    write_document("proof", report.document, options.json)
+    print_text(keep_verdict_on_screen(report.text) if rules or given else report.text, options.json)
     return exit_code(report.conclusion)
 
 
