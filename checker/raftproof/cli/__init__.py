@@ -1,12 +1,12 @@
-"""The command line: options, help, reports and exit codes. The lower-level packages do the actual work.
+"""The command line: options, help, progress and exit codes. The other packages do the work, and word most reports.
 
-Each command has a directory, with its options in `command` and its output in `report`. A small command is one module.
-The `__init__` of such a directory imports nothing, because help for the server commands must work even if the `server`
-extra is not installed.
+Read `catalogue` first, which lists the commands, and then `main`, which runs one. The commands are in `check`, `prove`,
+`judge` and `serve`, grouped as in the help. The `__init__` of those packages imports nothing, so that a command loads
+only what it needs.
 
-To add a command, write a function, and add a row to `catalogue.USES`. The parameters of the function are the options,
-its docstring is the help, and it returns the exit code. `-h` shows only the docstring's first paragraph, its first
-examples, and the options in `catalogue.EVERYDAY_OPTIONS`.
+To add a command, write a function, and add a row to `catalogue.USES`. The function's docstring is the help, and it
+returns the exit code. Its parameters declare the options; a command with many options takes one record instead (see
+`records`). `-h` shows only the docstring's first paragraph, its first examples, and `catalogue.EVERYDAY_OPTIONS`.
 """
 
 from raftproof.cli.main import main

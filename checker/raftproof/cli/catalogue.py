@@ -27,7 +27,7 @@ class Command(NamedTuple):
 USES = {
     "Start here": (
         Command("demo", "demo.demo", "Try the check, prove and judge commands in under a minute"),
-        Command("docs", "docs.docs", "Print the documentation"),
+        Command("docs", "docs.docs", "Print or search the documentation"),
     ),
     "Check Raft, your changes to its rules, or your own model": (
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
@@ -112,7 +112,7 @@ GROUPS = {
 
     Exit codes:
       0  accept: every checked event is allowed
-      1  reject: the report shows the first impossible event, and the rule that it breaks
+      1  reject: the report shows the first impossible event, and the requirement that it breaks
       2  invalid options, or an unreadable file
       3  inconclusive: a limit was reached, or the recording contains too little data
       5  deviates: the specification forbids some steps, but no property is violated

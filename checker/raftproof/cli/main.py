@@ -24,7 +24,7 @@ from raftproof.common.version import __version__
 HELP_OPTIONS = ["-h", "--help"]
 
 MAX_ERROR_LENGTH = 1000
-"""Characters of an error message, which may quote a whole file or argument."""
+"""The maximum number of characters in an error message. A message may quote a whole file or argument."""
 
 INTERRUPTED_IN_TYPER = 130
 """Typer catches Ctrl-C in a command, and returns this code."""
@@ -106,7 +106,7 @@ def dispatch(arguments: list[str]) -> int:
 
 
 def find_command(group: str | None, word: str) -> Command:
-    """Return a command of a group, or of the program. Raises UsageError."""
+    """Return the command that a word names, within a group such as "judge" if one is given. Raises UsageError."""
     if group:
         known = {command.name.removeprefix(f"{group} "): command for command in commands_in(group)}
         if word not in known and OTHER_WORDS.get(word, "").startswith(f"{group} "):
@@ -207,7 +207,7 @@ def is_exploration_option(option: str) -> bool:
 
 
 def prepare_own_process(arguments: Sequence[str]) -> None:
-    """Change settings of the whole process. Only for a process that ends with the command."""
+    """Adjust signal handling and garbage collection. This is safe only if the process exits after the command."""
     command = arguments[0] if arguments else None
     if command == "serve":
         # A server that is still loading has nothing to save. Once it runs, it installs its own handlers.

@@ -11,7 +11,7 @@ from raftproof.common.saved_files import FileKind
 from raftproof.common.version import __version__
 
 STDOUT = "-"
-"""The value of --json for stdout. The JSON document is then alone there."""
+"""With this value, --json prints the JSON document on stdout instead of the report."""
 
 
 class CommandReport(Protocol):
@@ -31,7 +31,7 @@ def print_text(text: str, json_target: str | None) -> None:
 
 
 def print_report(report: CommandReport, json_target: str | None) -> None:
-    """Print a report, and write it as --json says."""
+    """Print a report, and write its JSON document if --json is given."""
     write_json(report.document, json_target)
     print_text(report.text, json_target)
 
@@ -43,7 +43,7 @@ def write_json(document: dict[str, Any], target: str | None) -> None:
 
 
 def write_document(kind: str, fields: dict[str, Any], target: str | None) -> None:
-    """Write a document like `write_json`, after its schema, its kind and the version."""
+    """Write a document like `write_json`, with a header that names its schema, its kind and raftproof's version."""
     write_json({"schema": FileKind.REPORT.format, "kind": kind, "version": __version__, **fields}, target)
 
 

@@ -25,7 +25,7 @@ ERASE_LINE = "\r\x1b[2K"
 
 
 class StatusLine:
-    """A line that says how far a command is."""
+    """A line on stderr that shows a command's progress."""
 
     def __init__(self, title: str, live: Live | None) -> None:
         self._title = title
@@ -38,7 +38,7 @@ class StatusLine:
         return self._live is not None
 
     def show(self, text: str, at_once: bool = False) -> None:
-        """Replace the line. If it cannot be redrawn, most texts are dropped, except those to show `at_once`."""
+        """Update the line. Without a terminal, print a new line only at intervals, or if `at_once` is set."""
         line = printable(f"{self._title}: {text}")
         if self._live:
             self._live.update(Text(line, no_wrap=True, overflow="ellipsis"), refresh=True)
@@ -47,7 +47,7 @@ class StatusLine:
             print(line, file=sys.stderr, flush=True)
 
     def announce(self, text: str) -> None:
-        """Print a line that stays."""
+        """Print a permanent line, which later updates do not overwrite."""
         line = printable(f"{self._title}: {text}")
         if self._live:
             self._live.console.print(Text(line))
@@ -85,7 +85,7 @@ class StreamAboveStatusLine:
 
 @contextmanager
 def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:
-    """Show a status line while the block runs. Processes that share a terminal must not redraw theirs."""
+    """Show a status line while the block runs. Turn off `may_redraw` if several processes share the terminal."""
     console = Console(file=unescaped(sys.stderr))
     if not (may_redraw and console.is_terminal):
         yield StatusLine(title, None)

@@ -1,1 +1,4 @@
-"""The `raftproof check` command. `simulate`, `mutants` and `explorer` reuse its result and model reports."""
+"""The commands of the model checker: `check`, `simulate`, `explorer`, `replay`, `mutants` and `fault-tolerance`.
+
+Read `command` first, which is `raftproof check`. Its options are declared in `options` and `bounds`.
+"""

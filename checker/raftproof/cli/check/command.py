@@ -142,17 +142,17 @@ def check(options: CheckOptions) -> int:
     refuse_given({"--set": options.settings}, "needs a user-defined model: give the model's file")
     if options.mode == "variables":
         raise UsageError("--mode variables needs a model with shared variables: give its file, or omit the mode")
-    of_one = {"--graph": options.graph, "--cases": options.cases, "--checkpoint": options.checkpoint}
     if options.named_bounds and not options.list_only:
         reason = "cannot be combined with bounds: an exploration has its own"
         refuse_given({"--exploration": options.exploration}, reason)
         return check_bounds(bounds, options.named_bounds, options)
-    refuse_given(of_one, "applies to a single exploration, not to the suite: give a bound, such as --servers 3")
+    reason = "applies to a single exploration, not to the suite: give a bound, such as --servers 3"
+    refuse_given({"--graph": options.graph, "--cases": options.cases, "--checkpoint": options.checkpoint}, reason)
     return check_suite(options)
 
 
 def check_model(argument: str, options: CheckOptions) -> int:
-    """Explore a model of the user, and print the result; return the exit code."""
+    """Explore a user-defined model, and print the result; return the exit code."""
     options.refuse_for_model({*FOR_MODELS, "graph", "graph_max_states"})
     model = load_model(argument, options.settings or ())
     properties = select_properties(model.properties, options.only)
@@ -230,7 +230,7 @@ def watch_suite(
 
 
 def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) -> int:
-    """Explore growing bounds, of which the `named` ones are fixed, and print the result; return the exit code."""
+    """Check one cluster, print the result, and return the exit code. Bounds that are not `named` grow in levels."""
     o.require_range("--cases", options.cases, 1, MAX_CASES)
     require_directory(options.checkpoint, "--checkpoint")
     mode = options.mode
@@ -267,7 +267,7 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
 
 
 def require_few_permutations(bounds: Bounds, options: CheckOptions) -> None:
-    """Raise UsageError if the engine would refuse the cluster. Its own message cannot name any options."""
+    """Refuse a cluster that is too large for symmetry reduction. Unlike the engine, we can suggest other options."""
     if factorial(bounds.servers) * factorial(bounds.spares) > MAX_PERMUTATIONS:
         raise UsageError(
             f"{bounds.all_servers} servers are too many for symmetry reduction: give fewer --servers, add "

@@ -128,11 +128,11 @@ def simulate(options: SimulateOptions) -> int:
 def simulate_model(model: ModelFile, options: SimulateOptions, seed: int, walks: int) -> engine.Simulation:
     """Take random walks through a user-defined model."""
     properties = select_properties(model.properties, options.only)
-    undecidable = [each.name for each in properties if each.kind.needs_all_states]
+    undecidable = [property.name for property in properties if property.kind.needs_all_states]
     # The engine refuses such a property if the user asks for it, or if nothing else would be left to check.
     if undecidable and not options.only and len(undecidable) < len(properties):
         typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `raftproof check` can decide", err=True)
-        properties = [each for each in properties if each.name not in undecidable]
+        properties = [property for property in properties if property.name not in undecidable]
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
         limits: dict[str, Any] = {"steps": options.steps, "walks": walks, "max_seconds": options.max_seconds}
         return engine.simulate(model.system, properties, seed=seed, progress=progress, **limits)

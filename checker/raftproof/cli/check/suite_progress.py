@@ -15,7 +15,7 @@ from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, listed
 
 MAX_LINES_FOR_EXPLORATIONS = 3
-"""So few explorations fit on the screen with a line for each."""
+"""If a suite has at most this many explorations, each gets a whole line instead of a check mark."""
 
 
 class SuitePrinter:
@@ -31,7 +31,7 @@ class SuitePrinter:
         self._spinner = cycle("|/-\\")
 
     def show_life(self, seconds: float) -> None:
-        """Show on stderr that a long exploration is no hang. On a terminal, the next mark overwrites the spinner."""
+        """Show on stderr that a long exploration still runs. On a terminal, the next mark overwrites the spinner."""
         if sys.stderr.isatty():
             print(f"{next(self._spinner)}\b", end="", file=unescaped(sys.stderr), flush=True)
         elif time.monotonic() - self._printed_at >= 2 * PLAIN_INTERVAL_SECONDS:

@@ -1,1 +1,4 @@
-"""The `raftproof judge` commands: `history`, `trace`, `adapter`, `threads` and `lab`."""
+"""The commands that judge another implementation: `history`, `trace`, `adapter`, and `threads` (with `judge lab`).
+
+Read `trace` first, which is the smallest. `new` is `raftproof new adapter`, and the other modules hold shared code.
+"""

@@ -140,8 +140,8 @@ def adapter(options: AdapterOptions) -> int:
         judgement = replay_schedule(program, options.replay, **options.keywords_for(replay_schedule))
     else:
         judgement = run_suite(program, options)
-    is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
-    code = USAGE_ERROR if is_faulty else exit_code(judgement.conclusion)
+    is_adapter_faulty = judgement.adapter_errors and judgement.verdict != "reject"
+    code = USAGE_ERROR if is_adapter_faulty else exit_code(judgement.conclusion)
     f.print_reports(adapter_report(judgement), options.save, options.json, options.junit, options.verbose)
     if options.save and judgement.corpus:
         write_corpus(judgement.corpus, options.save / CORPUS_NAME)
@@ -176,7 +176,7 @@ def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeo
 
 
 def adapter_command(command: str | None, rules: str | None) -> str:
-    """Return the command of the adapter, or that of the reference adapter with --rules."""
+    """Return the command that starts the adapter. With --rules, our reference adapter runs the user's subclass."""
     if (command is None) == (rules is None):
         raise UsageError("expected either the COMMAND that starts an adapter, or --rules FILE.py:CLASS")
     if command is not None:

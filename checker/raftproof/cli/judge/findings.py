@@ -25,7 +25,7 @@ JUNIT = o.OUTPUT.option("FILE", "Write the result as JUnit XML.")
 
 
 def keep_findings_on_sigterm() -> None:
-    """Treat SIGTERM and SIGHUP like Ctrl-C, so that a cancelled job still reports, and leaves no files."""
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that a cancelled job still reports, and removes its temporary files."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as under nohup
         signal.signal(signal.SIGHUP, signal.default_int_handler)
@@ -46,9 +46,12 @@ def require_no_conflicts(options: OptionsRecord, conflicts: dict[str, list[str]]
 
 
 def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Path | str | None]) -> None:
-    """Raise UsageError before the long run, if a file cannot be written or would be lost. `files` is by option."""
+    """Check the output paths before the long run. `files` maps each option, such as "--json", to its path.
+
+    Raises UsageError if a path is not writable, or if one report would overwrite another.
+    """
     targets = [*files.values(), save and save / PAGE_NAME]
-    paths = [Path(each).resolve() for each in targets if each]
+    paths = [Path(target).resolve() for target in targets if target]
     if len(set(paths)) < len(paths):
         raise UsageError(f"{', '.join(files)} and --save name the same file: expected a different file for each")
     if save and replay and replay.resolve().parent == save.resolve():
@@ -59,7 +62,7 @@ def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Pat
 def print_reports(
     report: FindingsReport, save: Path | None, json: str | None, junit: Path | None, verbose: bool
 ) -> None:
-    """Print the text first: if a file cannot be written, the findings are not lost."""
+    """Print the report, and write the requested files. Printing comes first, so a failed write loses no finding."""
     print_text(report_text(report, save, is_brief=not verbose), json)
     write_document("judge", report_document(report), json)
     if junit:

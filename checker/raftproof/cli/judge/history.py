@@ -74,7 +74,7 @@ class HistoryOptions(OptionsRecord):
     consistency: str | None = STORE.option(
         "LEVEL",
         "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, you "
-        "can choose `invariants` to check only simple rules, for example that a bank's total never changes. For a "
+        "can choose `invariants` to check only simple facts, for example that a bank's total never changes. For a "
         "counter or set, you can choose `final-reads` to check only the reads that the history marks as final, as "
         f"Maelstrom does. For transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level "
         "that the --model supports]",
@@ -173,7 +173,7 @@ def judge_one(file: str, judge: FileJudge, options: HistoryOptions) -> int:
 
 
 def reports_in_order(files: Sequence[str], judge: FileJudge, tasks: Tasks) -> Iterator[history_files.FileReport]:
-    """Yield a report for each file. After Ctrl-C, that includes the results that were waiting behind a slow file."""
+    """Judge the files, and yield their reports in the given order. After Ctrl-C, unfinished files are inconclusive."""
     finished: dict[int, history_files.FileReport] = {}
     position = 0
     results = tasks.completed(partial(report_of_file, judge), enumerate(files), tasks.width, in_new_process=False)
@@ -195,16 +195,16 @@ def report_of_file(judge: FileJudge, numbered_file: tuple[int, str]) -> history_
         return history_files.unreadable_file(file, error)
 
 
-def is_ordinary(file: str) -> bool:
-    """Return whether a worker can open it. Stdin and the pipes of a shell, such as /dev/fd/63, are this process's."""
+def is_visible_to_workers(file: str) -> bool:
+    """Return whether a worker process can open a file. It cannot open our stdin, or a pipe such as /dev/fd/63."""
     return file != "-" and not file.startswith(("/dev/", "/proc/"))
 
 
 def judge_several(
     files: Sequence[str], judge: FileJudge, memory: int | None, tasks: Tasks, options: HistoryOptions
 ) -> int:
-    """Judge each file as a task. The workers share the memory."""
-    if tasks.width == 1 or not all(is_ordinary(file) for file in files):
+    """Judge the files in parallel, print a summary, and return the exit code. The workers split the memory limit."""
+    if tasks.width == 1 or not all(is_visible_to_workers(file) for file in files):
         tasks = Tasks()
     width = min(tasks.width, len(files))
     judge = partial(judge, max_memory=memory and max(1, memory // width), may_redraw=width == 1)

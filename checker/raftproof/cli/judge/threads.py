@@ -25,9 +25,9 @@ from raftproof.judging.threads.program import build_simulation
 COURSE = o.OptionGroup("The course's own tests instead of the suite")
 
 
-OF_THE_SEARCH = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
+SEARCH_OPTIONS = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
 CONFLICTS = {
-    "replay": [*OF_THE_SEARCH, "course"],
+    "replay": [*SEARCH_OPTIONS, "course"],
     "course": ["servers", "without", "part", "field"],
     "runs": ["effort"],
 }
@@ -55,8 +55,8 @@ class LabOptions(OptionsRecord):
     servers: int | None = SUITE.option("N", "Test only clusters of N servers. [default: 3, 4 and 5]")
     without: list[str] | None = SUITE.option(
         "KIND",
-        f"Leave out this kind of fault or input (repeatable): {', '.join(FAULT_KINDS)}. The less obvious kinds are "
-        "`writes` (client commands), `pauses` (one goroutine stalls), `late-requests` (RPC requests arrive up to 2 s "
+        f"Omit this kind of fault or input (repeatable): {', '.join(FAULT_KINDS)}. The less obvious kinds are "
+        "`writes` (client commands), `pauses` (one goroutine freezes), `late-requests` (RPC requests arrive up to 2 s "
         "late), `held-replies` (replies are handled several terms late) and `transfers` (leadership transfers). You "
         "cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
     )

@@ -38,8 +38,8 @@ def trace(
     The trace is rejected if it violates a safety property, for example by having two leaders in one term. The report
     then shows the event, the property, and the server's state before the event.
 
-    A server can also break a rule of the specification without violating a safety property. The report lists such steps
-    as deviations. A deviation is marked "unsafe" if Raft's safety proof relies on the broken rule. Traces in the etcd
+    A server can also break a guard of the specification without violating a safety property. The report lists such
+    steps as deviations. A deviation is marked "unsafe" if Raft's safety proof relies on that guard. Traces in the etcd
     format are judged more strictly: they are rejected at the first deviation. If such a trace is correct only under a
     guess about the application, the report says how to accept that guess with --allow.
 

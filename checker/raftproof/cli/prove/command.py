@@ -60,7 +60,7 @@ class QuorumRules(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The words after the name of the rules; empty without such options."""
+        """A description of these quorums for the report's title. It is empty for the default quorums."""
         election, commit = (rule or "a majority" for rule in (self.election_rule, self.commit_rule))
         members = "fixed" if self.fixed_members else "changing"
         return f" (elections by {election}, commits by {commit}, {members} members)" if self.are_given else ""

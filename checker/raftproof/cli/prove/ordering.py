@@ -1,4 +1,4 @@
-"""Finds the theorems whose inputs reach a changed rule, so that the likely counterexample comes first."""
+"""Guess which theorems a user's changed rules will break, so that `prove` can try those first."""
 
 from collections.abc import Collection
 from functools import partial
@@ -20,7 +20,11 @@ def find_suspects(variant: str, tasks: Tasks) -> list[str]:
 
 
 def suspects_from(comparisons: Collection[Clues]) -> list[str]:
-    """Return the theorems whose inputs took a forbidden step, then a different step, and then called a changed rule."""
+    """Rank the theorems by how the changed rules have behaved. Each theorem is about one kind of input.
+
+    First come the inputs that caused a forbidden step, then those that caused a different step than in our Raft, and
+    last those that merely called a changed rule.
+    """
     forbidden = {input for clues in comparisons for input in clues.forbidden}
     differing = {difference.input for clues in comparisons for difference in clues.differences}
     reaching = {input for clues in comparisons for input in clues.reaching}

@@ -67,7 +67,7 @@ def test_pages_show_the_options_and_only_the_entries_that_were_applied(file):
 
 def test_the_explorer_says_how_to_see_a_schedule_with_ticks(file):
     write_schedule(replace(read_schedule(file), options=ClusterOptions(ticks=True)), file)
-    with pytest.raises(UsageError, match=r"has ticks, .* leave out --adapter"):
+    with pytest.raises(UsageError, match=r"has ticks, .* omit --adapter"):
         library_page(fragile(), file, None, is_live=True)
 
 

@@ -103,7 +103,7 @@ def explorer(options: ExplorerOptions) -> int:
     if options.adapter is not None and (options.rules or options.mutant):
         raise UsageError("--rules and --mutant cannot be combined with --adapter")
     if options.file is not None and (options.mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
-        raise UsageError(f"{options.file} has its own rules and bounds: leave out these options")
+        raise UsageError(f"{options.file} has its own rules and bounds: omit these options")
     with ExitStack() as running:
         if is_model:
             model = load_model(str(options.file), options.settings or ())
@@ -138,5 +138,5 @@ def page_of_file(file: Path, rules: str | None, at: str | None, is_live: bool) -
     if kind is FileKind.COUNTEREXAMPLE:
         return counterexample_page(file, rules, at, is_live)
     if rules:
-        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
+        raise UsageError(f"{file} has its own rules and bounds: omit these options")
     return recording_page(file, kind, at)

@@ -1,1 +1,1 @@
-"""`raftproof fault-tolerance`."""
+"""`raftproof fault-tolerance`. Read `command` first; `scenario` parses the options that describe a fault."""

@@ -56,7 +56,7 @@ OPTIONS_OF = {
     "one deployment": DEPLOYMENT | {"server_failure", "zone_failure", "fixed_members"},
     "every size": {"fast_rule", "byzantine", "fixed_members"},
 }
-"""The options of each question, apart from the rules."""
+"""The options that each kind of question accepts. The options for quorum rules are accepted by all."""
 
 
 @dataclass(frozen=True)
@@ -257,14 +257,14 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) 
     options = read_sources(options)
     start = deployment_of(rules, options)
     if question == "a change":
-        report = answer_change(start, changed(start, options), options, verbose)
+        report = answer_change(start, deployment_after(start, options), options, verbose)
     else:
         report = answer_deployment(start, options, verbose)
     return add_input_notes(report, options.get("notes", ()))
 
 
 def answer_deployment(start: Deployment, options: Mapping[str, Any], verbose: bool) -> ProofReport:
-    zones = [each.name for each in start.domains_by_name.values() if each.level == "zone"]
+    zones = [domain.name for domain in start.domains_by_name.values() if domain.level == "zone"]
     of_servers = parse_probabilities(options.get("server_failure"), start.servers)
     of_zones = parse_probabilities(options.get("zone_failure"), zones)
     # A rule that never has a quorum is reported as vacuous, not as intolerant of failures.
@@ -323,7 +323,7 @@ def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deplo
             raise UsageError(f"invalid --weights: expected one for each of {len(names)} servers, got {len(numbers)}")
         weights = dict(zip(names, numbers, strict=True))
     later = servers_in(zones_after(options)) - servers_in(zones)
-    witnesses, learners = ([each for each in options.get(role, ()) if each not in later] for role in ROLES)
+    witnesses, learners = ([name for name in options.get(role, ()) if name not in later] for role in ROLES)
     if "servers" in options:
         zones, weights = {}, weights or dict.fromkeys(zones[ONE_ZONE], 1)
     running = Deployment(zones, **rules, weights=weights, witnesses=witnesses, learners=learners)
@@ -332,7 +332,7 @@ def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deplo
 
 
 def zones_before(options: Mapping[str, Any]) -> Zones:
-    """Return the zones, also the empty ones. The servers of --servers are in ONE_ZONE."""
+    """Return the zones before any change, including empty ones. The servers of --servers are in ONE_ZONE."""
     zones: Zones = options.get("servers") or options.get("zones", {})
     return zones
 
@@ -349,7 +349,7 @@ def servers_in(zones: Zones) -> set[str]:
     return {server for servers in zones.values() for server in servers}
 
 
-def changed(start: Deployment, options: Mapping[str, Any]) -> Deployment:
+def deployment_after(start: Deployment, options: Mapping[str, Any]) -> Deployment:
     """Return the deployment after a change. The servers that stay keep their weights and roles."""
     if "replace" in options:
         if {"to", "to_rule", "promote"} & options.keys():
