@@ -5,8 +5,8 @@ from collections.abc import Callable
 import pytest
 
 from raftproof.cli import options
-from raftproof.cli.prove.quorum.documents import ClusterDocuments
-from raftproof.cli.prove.quorum.sources import add_inventory
+from raftproof.cli.prove.quorum.member_and_node_lists import ClusterDocuments
+from raftproof.cli.prove.quorum.server_options import add_inventory
 from raftproof.common.errors import RaftproofError
 from raftproof.proving.quorum.formulas.rule_text import RuleText
 from tests.checker.cli.prove.test_prove_inventory import MEMBER_TABLE, MEMBER_TEXT

@@ -17,10 +17,10 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
-from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.names import name_list, resolve_name
-from raftproof.cli.prove.ordering import find_suspects
+from raftproof.cli.prove.smtlib import SMTLIB, prove_and_export
+from raftproof.cli.prove.theorem_order import find_suspects
 from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable

@@ -20,7 +20,7 @@ from raftproof.checking.raft.suite.ordering import COSTS_S, likely_explorations
 from raftproof.checking.raft.suite.results import collect_results
 from raftproof.checking.raft.suite.rule_comparison import Clues, Difference, compare_rules
 from raftproof.checking.raft.suite.runner import SuiteRun, plan_waves
-from raftproof.cli.prove.ordering import suspects_from
+from raftproof.cli.prove.theorem_order import suspects_from
 from raftproof.common.budget import Budget, SearchLimits
 from raftproof.common.tasks import Tasks
 from raftproof.proving import TheoremResult

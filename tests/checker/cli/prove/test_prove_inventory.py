@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.cli.prove.quorum.documents import ClusterDocuments
+from raftproof.cli.prove.quorum.member_and_node_lists import ClusterDocuments
 from raftproof.common.errors import UsageError
 from tests.conftest import ROOT
 from tests.support.screens import assert_fits_the_screen, run_on_screen

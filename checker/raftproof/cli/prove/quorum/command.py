@@ -9,9 +9,9 @@ from typing import Any
 from raftproof.cli import options as o
 from raftproof.cli.exits import exit_code
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.interrupts import interruptible_z3
-from raftproof.cli.prove.quorum.sources import ONE_ZONE, in_one_zone, names_in, read_sources
+from raftproof.cli.prove.quorum.server_options import ONE_ZONE, in_one_zone, names_in, read_sources
+from raftproof.cli.prove.smtlib import SMTLIB, prove_and_export
 from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file

@@ -8,7 +8,13 @@ from itertools import product
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from raftproof.cli.prove.quorum.documents import USAGE, ZONE_LABEL, ClusterDocuments, KubernetesNode, MemberListing
+from raftproof.cli.prove.quorum.member_and_node_lists import (
+    USAGE,
+    ZONE_LABEL,
+    ClusterDocuments,
+    KubernetesNode,
+    MemberListing,
+)
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.wording import counted, listed, printable
 from raftproof.proving.quorum.deployments import EtcdMember, is_server_name

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import msgspec
 
-from raftproof.cli.prove.quorum.blocks import split_blocks
+from raftproof.cli.prove.quorum.etcdctl_formats import split_blocks
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import listed, printable, span
 from raftproof.proving.quorum.deployments import EtcdMember

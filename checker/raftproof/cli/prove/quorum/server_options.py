@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from raftproof.cli.prove.quorum.documents import REGION_LABEL, USAGE, ZONE_LABEL, ClusterDocuments
 from raftproof.cli.prove.quorum.inventory import Inventory
+from raftproof.cli.prove.quorum.member_and_node_lists import REGION_LABEL, USAGE, ZONE_LABEL, ClusterDocuments
 from raftproof.common.errors import UsageError
 from raftproof.common.files import MAX_FILE_BYTES, read_file
 from raftproof.common.wording import listed, printable
