@@ -79,7 +79,7 @@ class Response(Struct, frozen=True, repr_omit_defaults=True):
 
 
 class ClientState(Struct, frozen=True):
-    """The pid of a client, and the numbers of its operations that it has sent and that were answered."""
+    """The state of a `Client`: its pid, and how many of its operations have been sent and answered."""
 
     pid: int
     sent: int = 0
@@ -133,9 +133,10 @@ CallId = tuple[int, int]
 
 
 class RecordedCall(Struct, frozen=True, cache_hash=True):
-    """An operation in the ghost.
+    """A client operation, as `RecordCalls` stores it.
 
-    It has no times, only the order that linearizability needs. So behaviours that differ in other ways share a ghost.
+    Instead of timestamps, it records only which operations came before it. Runs that differ only in their timing
+    therefore reach the same state, which keeps the state space small.
     """
 
     id: CallId
@@ -155,7 +156,7 @@ class RecordedCall(Struct, frozen=True, cache_hash=True):
 
 
 class CallHistory(NamedTuple):
-    """The ghost of `RecordCalls`: all operations in the order of their ids, and the ghost of the inner constraint."""
+    """The state that `RecordCalls` keeps: all operations, sorted by id, and the state of the inner constraint."""
 
     calls: tuple[RecordedCall, ...]
     inner: Value
@@ -193,7 +194,7 @@ class RecordCalls(LabelledConstraint):
 
 
 def with_output(calls: tuple[RecordedCall, ...], pid: int, output: Invoke | Return) -> tuple[RecordedCall, ...]:
-    """Return the operations after a client has begun one, or got the result of its last one."""
+    """Return `calls`, updated for a client that starts an operation (`Invoke`) or gets its result (`Return`)."""
     own = [call for call in calls if call.client == pid]
     if isinstance(output, Invoke):
         done = frozenset(call.id for call in calls if call.result is not UNKNOWN)
@@ -211,7 +212,7 @@ def calls_in(ghost: Any) -> tuple[RecordedCall, ...]:
 
 
 def has_linearization(model: Model, calls: Sequence[RecordedCall]) -> bool:
-    """Return whether the model allows some order that respects real time. Open operations may be left out.
+    """Return whether `calls` are linearizable. An operation without an answer need not take effect.
 
     Raises ModelError for an operation that the model does not support.
     """
@@ -240,7 +241,7 @@ def require_supported(model: Model, call: RecordedCall) -> None:
 
 
 def require_distinct(calls: Sequence[RecordedCall]) -> None:
-    """Raise ModelError for values that the models of histories take for one, although they differ."""
+    """Raise ModelError if the calls contain two different values that the history checker would treat as equal."""
     first: dict[Hashable, Value] = {}
     values = [value for call in calls for value in (call.operation.key, call.operation.value, call.result)]
     for value in values:  # it grows during the loop
@@ -250,7 +251,10 @@ def require_distinct(calls: Sequence[RecordedCall]) -> None:
 
 
 def with_times(calls: Sequence[RecordedCall]) -> list[ClientCall]:
-    """Return the operations as in a history, in the order of their invocations. Each completes as late as it can."""
+    """Convert recorded calls for the history checker, by giving each an invocation and a completion time.
+
+    Each call completes as late as the recorded order allows. The result is sorted by invocation.
+    """
     invoked: dict[CallId, int] = {}
     completed: dict[CallId, int] = {}
     # The sets `after` only grow with time, so their sizes give the order. A time is the number of earlier events.
@@ -269,7 +273,7 @@ def with_times(calls: Sequence[RecordedCall]) -> list[ClientCall]:
 
 
 def has_order(model: Model, calls: Sequence[ClientCall]) -> bool:
-    """Search depth first for a linearization. The next operation must begin before any remaining one completes."""
+    """Return whether `calls` have a linearization, using a simple depth-first search."""
     failed: dict[tuple[Value, frozenset[int]], Value] = {}
 
     def continues(state: Value, rest: Sequence[ClientCall]) -> bool:
@@ -292,7 +296,7 @@ def has_order(model: Model, calls: Sequence[ClientCall]) -> bool:
 
 
 def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
-    """Return whether a rule is broken that `step` leaves to `anomalies`, such as that no balance is negative."""
+    """Return whether `calls` break an invariant that `model.step` does not check, such as "no negative balance"."""
     return model.needs_search and any(model.anomalies(calls, LINEARIZABLE, lambda _: None))
 
 

@@ -1,7 +1,7 @@
 """Explain a server's step as a sequence of actions from the specification.
 
 The model checker uses this package for every step of our implementation, and the trace validators use it for other
-implementations.
+implementations. Read `inference` first.
 
 - `steps`: the record of a step, as it appears in a trace.
 - `log`, `server`: the known state of a server, in the specification's terms.

@@ -45,7 +45,10 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
 
 
 class Append(msgspec.Struct, frozen=True, gc=False):
-    """AppendEntries as in the specification. `entries.start` is its prevLogIndex; a snapshot has all entries."""
+    """An AppendEntries message as the specification sees it.
+
+    `entries.start` is prevLogIndex. A snapshot is represented as a message with all entries from the start of the log.
+    """
 
     term: int
     leader: str
@@ -117,7 +120,7 @@ def last_change(server: SpecServer, index: int) -> int:
 
 
 class ActionEvaluator:
-    """The constants and the shared variables of the specification in one cluster. Compiled actions read them.
+    """The cluster-wide settings and variables that the compiled actions of the specification read.
 
     Attributes:
         when_appended: Whether a configuration takes effect when it is appended, rather than when it is applied.

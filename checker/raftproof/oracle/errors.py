@@ -4,7 +4,7 @@ from raftproof.common.errors import RaftproofError
 
 
 class InconclusiveError(Exception):
-    """The trace has too little information, or more than can be remembered; the text says which.
+    """Raised when a trace cannot be judged, because it shows too little or exceeds what we can remember.
 
     The API turns it into the verdict inconclusive.
     """
@@ -15,7 +15,7 @@ class UnknownStateError(InconclusiveError):
 
 
 class NoResponseError(InconclusiveError):
-    """An adapter has not responded in time. A slow adapter is not wrong, but nothing may pass after this."""
+    """Raised when an adapter does not respond in time. Being slow is no bug, so the verdict is inconclusive."""
 
 
 class MalformedStepError(RaftproofError):

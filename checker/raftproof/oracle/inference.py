@@ -29,7 +29,7 @@ OF_ANY_TERM = frozenset([*PRE_VOTES, msg.Other])
 
 
 class LeaderNotice(NamedTuple):
-    """The content of a leader's message of type Other: the leader's term, and its log when it was elected."""
+    """What a follower can learn from a leader's custom message: the leader's term, and its log when elected."""
 
     term: int
     log: SpecLog
@@ -262,7 +262,10 @@ def can_commit(sequence: ActionSequence, index: int) -> bool:
 
 
 def own_entry_from(sequence: ActionSequence, index: int) -> int:
-    """Return the first index at or after `index` in the log's last term: a leader commits only its own entries."""
+    """Return the lowest index that a leader can commit directly in order to commit the entry at `index`.
+
+    A leader commits only entries of its own term, so the result is never before the start of the log's last term.
+    """
     return max((index, *sequence.now.log.firsts[-1:]))
 
 
@@ -292,7 +295,7 @@ def applicable_changes(sequence: ActionSequence, step: TraceStep, log: SpecLog) 
 def apply_for(
     action: Callable[[ActionSequence], None], sequence: ActionSequence, step: TraceStep, log: SpecLog
 ) -> None:
-    """Apply committed changes until an action is possible."""
+    """Apply committed membership changes, one at a time, until the specification allows `action`."""
     for change in changes_to_apply(sequence, step, log):
         if change > sequence.now.commit_index or sequence.allows(action):
             return
@@ -416,7 +419,7 @@ def check_sent(sequence: ActionSequence, message: Any, content: Content = None) 
 
 
 def check_position(sequence: ActionSequence, message: msg.AppendEntriesResponse | msg.Fetch) -> None:
-    """Check the position in its log that a follower reports to the leader."""
+    """Check that the log position in a follower's acknowledgement or Fetch is true."""
     if type(message) is msg.AppendEntriesResponse:
         matched = sequence.acknowledged_in(sequence.now.current_term)
         if message.success and message.index > matched:

@@ -177,7 +177,7 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return longer.firsts[:runs] == shorter.firsts and longer.terms[:runs] == shorter.terms
 
     def has_runs(self, firsts: tuple[int, ...], terms: tuple[int, ...]) -> bool:
-        """Return whether the log begins with these runs."""
+        """Return whether the log's first terms are `terms`, and start at the indexes in `firsts`."""
         return self.firsts[: len(firsts)] == firsts and self.terms[: len(terms)] == terms
 
     def end_of_run(self, index: int) -> int:

@@ -152,7 +152,10 @@ class ActionSequence:
         self.take("HandleRequestVote", request, c=candidate, i=index, u=last_term)
 
     def count_vote(self, voter: str, term: int) -> None:
-        """Count a vote if the server is a candidate in `term`. Extra votes only enable actions, so this is harmless."""
+        """Count a received vote if the server is a candidate in `term`.
+
+        The implementation may have ignored the vote, but counting it here cannot cause a false rejection.
+        """
         if self.now.candidate and term == self.now.current_term:
             self.take("HandleVote", Fact("vote", (voter, term, self.n)), v=voter, t=term)
 
@@ -186,7 +189,10 @@ class ActionSequence:
         self.take("RefuseAppendEntries", append=append, i=last)
 
     def count_acknowledgement(self, follower: str, term: int, index: int) -> None:
-        """Count an acknowledgement if it raises a match index. That only enables actions, so it is harmless."""
+        """Raise the leader's match index for `follower` if this acknowledgement is new and from the current term.
+
+        The implementation may have ignored the message, but counting it here cannot cause a false rejection.
+        """
         now = self.now
         if now.leader and term == now.current_term and index > now.match_of(follower):
             acknowledgement = Fact("acknowledgement", (follower, term, index))

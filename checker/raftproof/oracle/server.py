@@ -9,14 +9,14 @@ from raftproof.oracle.steps import TraceConfiguration, in_braces
 
 
 class TermIndex(msgspec.Struct, frozen=True, order=True, gc=False):
-    """An index that belongs to a term. A later term is greater, regardless of its index."""
+    """A pair of a term and a log index, ordered by term first."""
 
     term: int = 0
     index: int = 0
 
 
 class AppliedConfiguration(msgspec.Struct, frozen=True):
-    """The members after the change at an index of the log; at index 0, the initial members."""
+    """The members that result from the membership change at `index`. Index 0 stands for the initial members."""
 
     index: int
     members: TraceConfiguration
@@ -34,9 +34,9 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
     leader: bool = False
     commit_index: int = 0
     votes_granted: frozenset[str] = frozenset()
-    """All votes that it has received. An implementation may count fewer: then it can only do less."""
+    """All votes that the server has received. An implementation may safely count fewer."""
     match_index: tuple[tuple[str, int], ...] = ()
-    """The highest acknowledged index by server, as the items of a dict. An upper limit, like `votes_granted`."""
+    """Pairs of a follower and the highest index that it has acknowledged. An implementation may safely know less."""
     applied: int = 0
     """The index of the last applied configuration change."""
     configuration: TraceConfiguration = TraceConfiguration()
@@ -47,15 +47,15 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
     configurations: tuple[AppliedConfiguration, ...] = ()
     """The initial members, and those after each change that it has applied."""
     acknowledged: TermIndex = TermIndex()
-    """The latest term in which it has acknowledged entries, and the last index of them."""
+    """The latest term in which the server acknowledged entries, and the highest index that it acknowledged then."""
     leader_commit: TermIndex = TermIndex()
-    """The latest term with a message of the leader, and the highest commit index in these messages."""
+    """The highest commit index that the server has heard from its latest leader, with that leader's term."""
     is_vote_kept: bool = False
     """Whether `voted_for` is left over from an earlier term, so that no vote was given in this one."""
     is_vote_implied: bool = False
-    """Whether it has led this term without recording a vote. The specification has a vote for itself then."""
+    """Whether the server has led this term without recording a vote, which counts as a vote for itself."""
     has_late_entry: bool = False
-    """Whether it is the last voter, and may have stored its last entry after the entry's term had ended."""
+    """Whether the server is the only voter, and may have stored its last entry after that entry's term had ended."""
 
     @property
     def role(self) -> str:

@@ -55,7 +55,7 @@ class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid
         return server in self.voters or server in self.outgoing
 
     def is_quorum(self, servers: frozenset[str]) -> bool:
-        """Return whether some servers are a quorum, during joint consensus of both sets of voters."""
+        """Return whether `servers` form a quorum. Joint consensus needs a majority of both the old and new voters."""
         return bool(self.voters) and VoterSets(self.voters, self.outgoing).is_quorum(servers)
 
     def has_voters_of(self, other: "TraceConfiguration") -> bool:

@@ -26,11 +26,11 @@ from raftproof.judging.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudge
 MAX_RUNS = 10_000_000
 
 OPTIONAL: tuple[FaultKind, ...] = ("snapshots", "transfers")
-"""Not every library has them."""
+"""The features that are tested only if the library says that it supports them."""
 
 Progress = Callable[[SuiteProgress], None]
 Builder = Callable[[Path, Path], Program]
-"""Builds the program of a folder into a directory."""
+"""A function that compiles the Go code in a folder (first argument) into an output directory (second argument)."""
 
 
 @checks_arguments

@@ -1,4 +1,7 @@
-"""The event log of a run, which go/simulation prints as JSON text sequences (RFC 7464) amid the library's output."""
+"""Reads the event log of a run.
+
+go/simulation prints the events as JSON text sequences (RFC 7464), mixed with the library's own output.
+"""
 
 import re
 from typing import Literal
@@ -15,14 +18,17 @@ RECORD = re.compile(rb"\x1e(\{\"kind\".*\})\n")
 
 
 class RecordedEntry(Struct, frozen=True, gc=False):
-    """A log entry. The command is 0 if it is none of the simulation's, such as a no-op."""
+    """A log entry. `command` is 0 for an entry that the simulation did not propose, such as a no-op."""
 
     term: int
     command: int
 
 
 class RecordedState(Struct, frozen=True):
-    """The variables of Figure 2. The log has the entries after `offset`; the disk's snapshot ends at `saved`."""
+    """A server's Raft state (Figure 2 of the paper), as read from the library.
+
+    `log` contains only the entries after index `offset`. `saved` is the last index of the snapshot on disk.
+    """
 
     term: int
     vote: int
@@ -46,30 +52,39 @@ class RecordedMessage(Struct, frozen=True):
 
 
 class RunEvent(Struct, frozen=True, gc=False):
-    """Something that happens at `time`, in microseconds. Most kinds happen at a `server`.
+    """One record in the event log of a run.
 
-    | `kind` | Meaning |
-    |---|---|
-    | library, end | the first event, with the name and `features`; the last one, with a reached limit in `text` |
-    | step | the step with the id `index` begins |
-    | start, crash, failure | `failure`: a panic or an exit is next |
-    | partition, elect, transfer, watch | the steps of these names |
-    | recover, liveness_test_ends | `servers` are down. If `ok`, the others must apply `command` or a later one |
-    | waiter | in a stall, a goroutine waits at `place` for `text`; `ok`: it holds a lock |
-    | fault, resume | a fault, of the message of `call` or at `place`; `ok`: under a lock. A pause ends |
-    | leadership | the server says that it is in `term`; `ok`: it leads. It was asked `age` microseconds earlier |
-    | propose, promise | it gets `command`; it says that this will be at `index` in `term` |
-    | vote | it grants its vote in `term` to `peer` |
-    | apply | of `command` at `index`. For the first time of an index, `servers` have the command on their disks |
-    | snapshot, restore | up to `index`; `content` is the index that the restored data really has |
+    `time` is in microseconds. The meaning of the other fields depends on `kind`:
 
-    If an apply or a restore came through a channel, the goroutine `sender` sent it at `place`; `ok`: under a lock.
+    - library: The first event, which gives the library's name and `features`.
+    - end: The last event. If the run reached a limit, `text` names it.
+    - step: The schedule's step with the id `index` begins.
+    - start, crash, failure: `server` starts, is crashed, or is about to panic or exit.
+    - partition, elect, transfer, watch: The `ScheduleStep` of this name takes effect.
+    - recover, liveness_test_ends: A liveness test begins or ends. `servers` stay down during the test. If `ok` is set,
+      the other servers must apply `command` or a later command.
+    - waiter: After a stall, a goroutine is waiting at `place` for `text`. `ok` means that it holds a lock.
+    - fault: A `fault` hits the message of `call`, or the goroutine at `place`. `ok` means that a lock is held.
+    - resume: A paused goroutine continues.
+    - leadership: The server reports its `term`, and `ok` if it leads. It was asked `age` microseconds earlier.
+    - propose: The server is given `command`.
+    - promise: The server accepts `command`, and returns the `index` and `term` of the new entry.
+    - vote: The server votes for `peer` in `term`.
+    - apply: The server applies `command` at `index`. When an index is first applied, `servers` lists the servers that
+      have the command on disk.
+    - snapshot, restore: The server takes or restores a snapshot up to `index`. `content` is the index at which the
+      restored data really ends.
 
-    Only in a detailed run:
+    If an apply or a restore came through a channel, the goroutine `sender` sent it at `place`, and `ok` means that this
+    goroutine held a lock.
 
-    | call, deliver, reply, return | the way of `call` between `server` and `peer`; `text` has its own fields |
-    | saved | the entries of `call` are on the disk before the reply |
-    | state, unreadable | its `state` has changed, before `place`, in the handler of `call`; `text`: why it is unknown |
+    A detailed run also records these kinds:
+
+    - call, deliver, reply, return: The four stages of the RPC `call` between `server` and `peer`. `text` shows the
+      library's own message fields.
+    - saved: The entries in `call` reached the disk before the reply was sent.
+    - state: The server's `state` changed before it reached `place`, possibly while handling `call`.
+    - unreadable: The server's state cannot be read, for the reason in `text`.
     """
 
     kind: Literal[

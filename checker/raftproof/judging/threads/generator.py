@@ -1,7 +1,8 @@
-"""Generates a schedule from each seed: mostly random faults, and sometimes a classic schedule with random details.
+"""Generates a schedule of faults from a seed.
 
-Faults are targeted. A round cuts off or crashes a leader just after its election or a commit, and holds messages back
-until after later elections. Each run enables only some kinds of faults (swarm testing; Groce et al., 2012).
+Most schedules are a series of random phases, and some follow a well-known scenario such as Figure 8. Faults are
+targeted: a phase cuts off or crashes a leader just after its election or a commit, and holds messages back until after
+later elections. Each run enables only some kinds of faults (swarm testing; Groce et al., 2012).
 """
 
 from collections.abc import Callable, Collection
@@ -24,10 +25,16 @@ from raftproof.judging.threads.schedules import (
 
 FaultKind = Literal["writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers"]
 FAULT_KINDS: tuple[FaultKind, ...] = get_args(FaultKind)
-"""The parts of schedules that can be omitted. Partitions, lost messages and replies up to 2 s late cannot."""
+"""The kinds of faults and inputs that users can turn off.
+
+Partitions, lost messages and replies that are up to 2 s late are always enabled.
+"""
 
 HARSH: frozenset[FaultKind] = frozenset(["pauses", "late-requests", "held-replies"])
-"""Raft must survive these, but usual tests do not inject them. Some runs go without, to find a milder schedule."""
+"""Faults that Raft must survive, but that ordinary tests do not inject.
+
+Some runs omit them, so that a bug is shown with milder faults where possible.
+"""
 
 USUAL_TIMEOUT = 100 * MILLISECOND
 LONG_TIMEOUT = 7 * SECOND
@@ -36,7 +43,7 @@ RANDOM_FAULTS = "random faults"
 
 
 class GeneratedSchedule(NamedTuple):
-    """A schedule, and the name of its part of the suite."""
+    """A generated schedule. `part` names its scenario, such as "Figure 8", for the report."""
 
     part: str
     schedule: FaultSchedule
@@ -97,14 +104,18 @@ class ScheduleWriter:
             self._steps.append(ScheduleStep(id, do, self._timeout, servers, count, duration, rates or self.rates))
 
     def duration(self, shortest: int, longest: int) -> int:
-        """Return a duration that is uniform on a logarithmic scale."""
+        """Return a random duration between the two bounds, with every order of magnitude equally likely."""
         return int(shortest * (longest / shortest) ** self.random.random())
 
     def some_servers(self, count: int) -> list[int]:
         return self.random.sample(range(self.servers), count)
 
     def add_phase(self) -> None:
-        """Change the leader, let it write to some servers, and end at a moment at which the next change hurts."""
+        """Add one random phase to the schedule: typically a leader change, a partition and some writes.
+
+        The phase ends just after a commit or after a short wait, when the next leader change is most likely to expose a
+        bug.
+        """
         random = self.random
         self._change_leader()
         if random.random() < 0.7:
@@ -142,7 +153,11 @@ class ScheduleWriter:
             self.add("crash", *victims, duration=self.duration(MILLISECOND, SECOND))
 
     def finished(self, seed: int) -> FaultSchedule:
-        """End with recoveries: perhaps without a minority, with all servers, and perhaps after a crash of all."""
+        """Append the final liveness tests, and return the complete schedule.
+
+        One test always runs with all servers up. Some schedules also test with a minority down, or after crashing every
+        server.
+        """
         minority = (self.servers - 1) // 2
         if minority and self.random.random() < 0.3:
             self._add_liveness_test(*self.some_servers(minority))
@@ -158,7 +173,7 @@ class ScheduleWriter:
 
 
 def figure_8(writer: ScheduleWriter) -> None:
-    """A leader replicates an entry of an earlier term to a majority; a later leader overwrites it all the same."""
+    """Write the scenario of Figure 8, in which an old term's entry reaches a majority but is still overwritten."""
     for server in (0, 1):
         writer.add("elect", server)
         writer.add("partition", server)
@@ -170,7 +185,10 @@ def figure_8(writer: ScheduleWriter) -> None:
 
 
 def acknowledgement_of_an_earlier_term(writer: ScheduleWriter) -> None:
-    """Entries are acknowledged and overwritten. The acknowledgement arrives when their leader leads again."""
+    """Write a scenario in which a re-elected leader receives an acknowledgement from its earlier term.
+
+    By then, the acknowledged entries have been overwritten, so the leader must not count the acknowledgement.
+    """
     writer.add("elect", 0)
     writer.add("partition", 0, 1)
     writer.add("write", count=3)
@@ -186,7 +204,10 @@ def acknowledgement_of_an_earlier_term(writer: ScheduleWriter) -> None:
 
 
 def vote_after_a_restart(writer: ScheduleWriter) -> None:
-    """The voters restart, and a server that has missed the election asks for their votes."""
+    """Write a scenario that tests whether votes survive a restart.
+
+    Two servers elect a leader and restart. Then the third server, which missed the election, asks for their votes.
+    """
     writer.add("partition", 2)
     writer.add("await_leader", duration=3 * SECOND)
     writer.add("crash", 0, 1, duration=MILLISECOND)
@@ -194,7 +215,7 @@ def vote_after_a_restart(writer: ScheduleWriter) -> None:
 
 
 def follower_behind_a_snapshot(writer: ScheduleWriter) -> None:
-    """A former leader with entries of its own returns when the others have compacted their logs."""
+    """Write a scenario in which a former leader rejoins after the other servers have compacted their logs."""
     random = writer.random
     writer.add("elect", 0)
     writer.add("partition", 0)
@@ -208,13 +229,13 @@ def follower_behind_a_snapshot(writer: ScheduleWriter) -> None:
 
 
 def quiet_network(writer: ScheduleWriter) -> None:
-    """Without faults, heartbeats keep the first leader."""
+    """Write a scenario without faults, in which heartbeats should prevent further elections."""
     writer.add("await_leader", duration=10 * SECOND, rates=NO_RATES)
     writer.add("watch", duration=10 * SECOND, rates=NO_RATES)
 
 
 class ClassicSchedule(NamedTuple):
-    """A classic schedule."""
+    """A hand-written scenario, with the cluster size and the kinds of faults that it needs."""
 
     name: str
     write: Callable[[ScheduleWriter], None]

@@ -26,11 +26,17 @@ SNAPSHOT_LOOP = "a snapshot is restored again and again"
 MAX_RESTORES = 20
 
 MAX_QUIET_ELECTIONS = 2
-"""A timer that was about to expire may still depose the first leader, and by bad luck the second one."""
+"""How many extra elections are tolerated in a network without faults.
+
+A timer that was about to expire may still depose the first leader, and with bad luck the second.
+"""
 
 
 class RunViolation(NamedTuple):
-    """A violated property. `positions` has the positions of the events that show it; the last one completes it."""
+    """A property that a run violates.
+
+    `positions` lists the events that together show the violation, as indexes into the event log.
+    """
 
     symptom: Symptom
     reason: str
@@ -48,24 +54,30 @@ class RunViolation(NamedTuple):
 
     @property
     def is_ignorable(self) -> bool:
-        """Whether a careful state machine survives it. Then it causes no other violation, and the run goes on."""
+        """Whether the rest of the run is still worth checking after this violation.
+
+        This is true for a repeated entry or an old snapshot, which a careful state machine simply ignores.
+        """
         return self.symptom.detail == REPEATS or self.symptom.requirement == properties.SNAPSHOTS_ONLY_ADVANCE.name
 
 
 @dataclass
 class ServerFacts:
-    """The facts that a server has shown since its last start."""
+    """What the monitor has observed about a server since the server last started."""
 
     applied: int = 0
     applied_at: int = 0
-    """The position of the event that has set `applied`."""
+    """The index in the event log of the event that last changed `applied`."""
     last_command: int = 0
     is_rewound: bool = False
     leads: bool = False
 
 
 def violations_in(run: SimulatedRun) -> list[RunViolation]:
-    """Return the violations of a run, one for each symptom. After a serious one, later ones would be its effects."""
+    """Return the violations in a run, at most one for each symptom.
+
+    Checking stops at the first serious violation, because later violations would only be its consequences.
+    """
     found: dict[Symptom, RunViolation] = {}
     for violation in RunMonitor(run).violations():
         found.setdefault(violation.symptom, violation)
@@ -79,7 +91,11 @@ def unsafe(violated: RaftProperty, reason: str, *positions: int, detail: str = "
 
 
 class RunMonitor:
-    """Goes through the events of a run. Its dictionaries have the position of the first event with each key."""
+    """Checks the events of one run against the properties.
+
+    The dictionaries remember where in the event log each leader, vote and entry was first seen, so that a violation can
+    point to both conflicting events.
+    """
 
     def __init__(self, run: SimulatedRun) -> None:
         self._run = run

@@ -22,19 +22,19 @@ MAX_FAILURE_CHARACTERS = 200
 MAX_OUTPUT_BYTES = 20_000_000
 
 WORK_OF_A_PROCESS = 3_000
-"""Starting a process costs about this number of points."""
+"""The cost of starting a process, in the units of `SimulatedRun.work`."""
 
 WORK_AT_A_LIMIT = 30_000_000
-"""The work of a run that has ended at its limit of CPU time."""
+"""The cost that is charged for a run that was killed at a limit, and so could not report its own cost."""
 
 
 class SimulatedRun(NamedTuple):
-    """A schedule, and its events.
+    """The result of running one schedule.
 
     Attributes:
-        failure: The message of the panic or the exit that has ended it, or "".
-        limit: The limit that has ended it, or "".
-        output: For a detailed run, all that it has printed.
+        failure: The message of the panic or exit that ended the run, or "".
+        limit: The limit that stopped the run, or "".
+        output: What the program printed. It is kept only for detailed runs.
     """
 
     schedule: FaultSchedule
@@ -45,23 +45,26 @@ class SimulatedRun(NamedTuple):
 
     @property
     def work(self) -> int:
-        """A measure of its cost that does not depend on the machine."""
+        """The cost of the run, as a number of scheduling points (lock, channel and sleep operations).
+
+        Unlike seconds, this measure is the same on every machine.
+        """
         if self.events[-1].kind == "end" or not self.limit:
             return WORK_OF_A_PROCESS + max(event.work for event in self.events[-2:])
         return WORK_AT_A_LIMIT
 
     def repeats(self, other: "SimulatedRun") -> bool:
-        """Return whether two runs have the same events. One of them may be detailed."""
+        """Return whether two runs have the same events, ignoring those that only a detailed run records."""
         own, others = ([event for event in run.events if event.kind not in DETAILS] for run in (self, other))
         return own == others
 
 
 class Program(NamedTuple):
-    """The command of a program that calls simulation.Main.
+    """A compiled simulation of the library under test, which can run schedules.
 
     Attributes:
-        skipped: The things that it cannot test, each with its reason.
-        folders: Those that it may expect in its working directory, such as "logs".
+        skipped: The features that this program cannot test, each with its reason.
+        folders: The subdirectories that the program may expect in its working directory, such as "logs".
     """
 
     command: tuple[str, ...]
@@ -69,7 +72,7 @@ class Program(NamedTuple):
     folders: tuple[str, ...] = ()
 
     def run(self, schedule: FaultSchedule) -> SimulatedRun:
-        """Raises UsageError if the program ends before the simulation begins."""
+        """Run a schedule in a new process. Raises UsageError if the program exits before the simulation begins."""
         result = run_program(self.command, msgspec.json.encode(schedule), folders=self.folders)
         events = events_in(result.output)
         if not events:
@@ -87,7 +90,7 @@ class Program(NamedTuple):
 
 
 def failure_in(result: ProcessResult) -> str:
-    """Return the message of a panic; for an exit, the last line before it, which is that of log.Fatal."""
+    """Describe why a program died: with its panic message, or else with its exit code and last line of output."""
     text = RECORD.sub(b"", result.output[-200_000:]).decode(errors="replace")
     panics = re.findall(r"(?m)(?:^|\s)((?:panic|fatal error): .*)", text)
     if panics and result.exit_code == 2:
@@ -97,7 +100,10 @@ def failure_in(result: ProcessResult) -> str:
 
 
 def busy_place(output: bytes) -> str:
-    """Return the innermost function outside the standard library in the traceback of the running goroutine."""
+    """Say where a program was busy when it was killed, as in ", in ticker (raft.go:12)", or return "".
+
+    The place is the innermost function of the running goroutine that is not in the standard library.
+    """
     running = re.search(
         r"(?s)\ngoroutine [1-9]\d* [^\n]*\[running.*?\n\n", output[-2_000_000:].decode(errors="replace")
     )
@@ -109,14 +115,14 @@ def busy_place(output: bytes) -> str:
 
 
 def simulation_overlay() -> Overlay:
-    """Return the deterministic runtime, with the package raftproof/simulation. Raises ToolchainError."""
+    """Return an overlay with the deterministic runtime and our simulation package. Raises ToolchainError."""
     overlay = Overlay(find_toolchain())
     overlay.add_package(SOURCES / "simulation")
     return overlay
 
 
 def require_folder(folder: Path) -> Path:
-    """Return the real path of a folder, as Go names its files. Raises UsageError."""
+    """Return the folder's absolute path, with links resolved. Raises UsageError if it is not a directory."""
     try:
         if folder.is_dir():
             return folder.resolve()
@@ -130,7 +136,10 @@ def folders_in(folder: Path) -> tuple[str, ...]:
 
 
 def build_simulation(folder: Path, directory: Path) -> Program:
-    """Build the main package in a folder, into a directory. Raises UsageError, ToolchainError and BuildError."""
+    """Compile the Go main package in `folder`, and put the program in `directory`.
+
+    Raises UsageError, ToolchainError or BuildError.
+    """
     folder = require_folder(folder)
     if not any(b'"raftproof/simulation"' in file.read_bytes() for file in folder.glob("*.go") if file.is_file()):
         raise UsageError(

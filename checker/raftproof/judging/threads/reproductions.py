@@ -1,4 +1,4 @@
-"""Turns a violation into a reproduction: a short, replayed schedule with its shown_steps and its cause."""
+"""Turns a violation into a reproduction: a short schedule that fails reliably, its key steps, and the cause."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -33,17 +33,21 @@ LATE_REQUEST = "a late request"
 VERY_LATE_REPLY = "a reply that is more than 2.2 s late"
 EVEN_CLUSTER = "an even number of servers"
 HARSH_NEEDS = (PAUSE, LATE_REQUEST, VERY_LATE_REPLY, EVEN_CLUSTER)
-"""The circumstances that the tests of that lab do not inject."""
+"""The conditions that the tests of the MIT lab never create. Reproductions without them are preferred."""
 
 FEATURES = {"crash": "a restart", "snapshot": "a snapshot", "transfer": "a transfer"}
-"""By the kind of event. Runs with the same symptom, but without a feature that one of them needs, show another bug."""
+"""Maps kinds of events to the Raft features that they exercise.
+
+These features tell bugs with the same symptom apart: if one failure needs a snapshot and another does not, they
+probably have different causes.
+"""
 
 SEEDS_FOR_A_SHORT_NARRATION = 30
 MAX_NARRATIONS = 6
 
 
 class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The file of a reproduction."""
+    """The contents of the file in which a failing schedule is saved for replay."""
 
     format: str
     requirement: str = msgspec.field(name="rule")
@@ -52,7 +56,7 @@ class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def read_saved_run(path: Path) -> SavedRun:
-    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    """Read a saved schedule. Raises UsageError if the file cannot be read, or FormatError if it is invalid."""
     saved = read_saved(path, FileKind.THREADS_SCHEDULE, SavedRun)
     for step in saved.schedule.steps:
         if max(step.servers, default=0) >= saved.schedule.servers:
@@ -75,8 +79,8 @@ class RunReproduction:
         causes: The step to which the violation was traced, if any, with its number in `shown_steps`.
         needs: The unusual circumstances of the schedule, such as "a restart".
         events: All events up to the violation.
-        shown_steps: The steps that a reader needs.
-        end: The state of each server after them.
+        shown_steps: The steps that the report shows.
+        end: The state of each server at the violation.
         is_readable: Whether the servers' states could be read. If not, fewer causes can be named.
         found_by: The part of the suite, and the seed.
         original_size: The number of steps and faults before shrinking.
@@ -135,13 +139,16 @@ class RunReproduction:
 
 
 def detailed_run(program: Program, schedule: FaultSchedule) -> SimulatedRun | None:
-    """Run a schedule twice, the second time with details. Return None if the runs differ."""
+    """Run a schedule while recording all messages and states. Return None if the run is not reproducible.
+
+    To check that, the schedule is also run without recording these details.
+    """
     detailed = program.run(msgspec.structs.replace(schedule, is_detailed=True))
     return detailed if program.run(schedule).repeats(detailed) else None
 
 
 def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -> RunReproduction:
-    """Explain a violation in a detailed run."""
+    """Build the reproduction of a violation: diagnose its cause, and select the steps to report."""
     events = run.events[: violation.position + 1]
     built = ServerStepBuilder(events, run.schedule.servers)
     cause = find_cause(RunEvidence(violation, run.events, built.steps, run.schedule.servers, built.is_readable))
@@ -170,7 +177,7 @@ def circumstances_in(events: Sequence[RunEvent]) -> Iterator[str]:
 
 
 class Candidate(NamedTuple):
-    """A run with a symptom, before shrinking. A smaller `rank` promises a better reproduction."""
+    """A failing run that could be shrunk. Candidates with a lower `rank` are tried first."""
 
     rank: tuple[int, ...]
     symptom: Symptom
@@ -180,7 +187,7 @@ class Candidate(NamedTuple):
 
 
 def repeated(program: Program, schedule: FaultSchedule, candidate: Candidate) -> RunReproduction | None:
-    """Return the reproduction in a schedule; None if two runs of it differ, or do not show the symptom."""
+    """Replay `schedule`, and return a reproduction if it reliably fails in the same way as `candidate`."""
     run = detailed_run(program, schedule)
     violation = (
         next((found for found in violations_in(run) if found.symptom == candidate.symptom), None) if run else None
@@ -189,7 +196,10 @@ def repeated(program: Program, schedule: FaultSchedule, candidate: Candidate) ->
 
 
 def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -> RunReproduction | None:
-    """Return the reproduction with the mildest faults and the shortest shown_steps; None if none repeats."""
+    """Shrink a failing run, and return its best reproduction, or None if the failure is not reproducible.
+
+    The best reproduction has the mildest faults, and then the fewest steps to report.
+    """
     shrinker = FaultShrinker(program, candidate.schedule, candidate.symptom, max_work)
     shrinker.shrink()
     # The smallest may be a liveness test that is only slow. Then go back, in ever larger steps.

@@ -11,12 +11,12 @@ MILLISECOND = 1_000
 SECOND = 1_000_000
 
 LIVENESS_TEST_TIME = 30 * SECOND
-"""Three times the limit in the tests of the MIT lab."""
+"""How long a cluster may take to recover once faults stop. This is three times the limit in the MIT lab's tests."""
 
 MAX_SERVERS = 9
 
 THE_LEADER = -1
-"""In `ScheduleStep.servers`: the server that has most recently become leader."""
+"""A placeholder in `ScheduleStep.servers` for whichever server most recently became leader."""
 
 ServerId = Annotated[int, Meta(ge=0, lt=MAX_SERVERS)]
 Duration = Annotated[int, Meta(ge=0, le=600 * SECOND)]
@@ -25,15 +25,17 @@ Probability = Annotated[float, Meta(ge=0, le=1)]
 
 
 class SingleFault(Struct, frozen=True, forbid_unknown_fields=True):
-    """A fault on one occasion within a step.
+    """One specific fault to inject during a step of a schedule, such as losing the third reply from a server.
 
     Attributes:
-        kind: "lose" or "delay" a message; "pause" a goroutine or "crash" its server at a point; take a "snapshot".
-        server: The receiver of the message, or the server of the goroutine.
+        kind: Whether to lose or delay a message, pause a goroutine, crash a server, or take a snapshot.
+        server: The receiver of the message, or the server that runs the goroutine.
         peer: The sender of the message.
-        at: "request", "reply", "apply", or the function with the point. No line, so that debug output can be added.
-        number: Which such occasion of the step it is, from 1.
-        duration: Of the delay, the pause or the downtime. For a delay or a pause, 0 means until the next release.
+        at: Where the fault strikes: "request", "reply", "apply", or the name of a function. There is no line number, so
+            that a schedule stays valid when debug output is added.
+        number: Which occurrence of `at` within the step is hit, counting from 1.
+        duration: How long the delay, pause or downtime lasts. A delay or pause of 0 lasts until the next "release"
+            step.
     """
 
     kind: Literal["lose", "delay", "pause", "crash", "snapshot"]
@@ -45,7 +47,10 @@ class SingleFault(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Rates(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """The probabilities of random faults, for each occasion. Those at points fall with the number in a step."""
+    """The probability of each kind of random fault, whenever there is an opportunity to inject it.
+
+    Pauses and crashes become less likely each time that a step passes the same place in the code.
+    """
 
     lose: Probability = 0
     delay_request: Probability = 0
@@ -54,9 +59,9 @@ class Rates(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True)
     crash: Probability = 0
     snapshot: Probability = 0
     hold: Probability = 0
-    """That a delay or a pause lasts until the next release."""
+    """The probability that a delay or a pause lasts until the next "release" step."""
     functions: Probability = 0
-    """That a function has pauses and crashes at all, in the whole run."""
+    """The fraction of the library's functions in which pauses and crashes can occur during a run."""
 
 
 NO_RATES = Rates()
@@ -92,8 +97,8 @@ class ScheduleStep(Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     | recover | end all faults, but keep `servers` down. Within `duration`, the others must apply a new command; with `count` 0, only elect a leader |
 
     Attributes:
-        id: With the seed of the schedule, it decides all random numbers in this step.
-        timeout: The longest time after which a lost call returns.
+        id: Seeds this step's random choices, together with the schedule's seed.
+        timeout: The longest time that a caller waits for a lost RPC to fail.
     """  # noqa: E501
 
     id: Seed
@@ -107,11 +112,11 @@ class ScheduleStep(Struct, frozen=True, omit_defaults=True, forbid_unknown_field
 
 
 class FaultSchedule(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """All that decides a run.
+    """The complete input of a run. The same schedule always produces the same events.
 
     Attributes:
-        ignores_disks: Whether the library need not persist anything yet, because no run has crashes.
-        is_detailed: Whether the same run also records its messages and states.
+        ignores_disks: Whether to skip the check that entries are saved, because the suite injects no crashes.
+        is_detailed: Whether to record every message and state change as well.
     """
 
     servers: Annotated[int, Meta(ge=1, le=MAX_SERVERS)]

@@ -1,8 +1,9 @@
-"""Converts a detailed run into single-server steps, which the specification can judge and the reports can draw.
+"""Converts an event log into steps of single servers, which the specification can judge and reports can draw.
 
-Goroutines do not take such steps. A server's state changes in critical sections, a message leaves some time after the
-critical section that prepared it, and a reply is counted some time after it has arrived. But a network may delay any
-message. So a sent message is moved back to a state that explains it, and a reply counts from its arrival.
+In the specification, a server changes its state and sends messages in one atomic step. With goroutines, a message
+leaves some time after the critical section that prepared it, and a reply is processed some time after it arrives. These
+delays look just like network delays. So we attach each sent message to an earlier step that explains it, and treat a
+reply as received as soon as it arrives.
 
 The roles are inferred, because their names differ too much between implementations. A server counts as a leader from
 the first sign that it leads.
@@ -30,7 +31,10 @@ FROM_LEADER = (trace.AppendEntries, trace.InstallSnapshot)
 
 
 class ObservedState(NamedTuple):
-    """The state of a server. Its log also has the first `offset` entries, which are in its snapshot."""
+    """A server's state, as reconstructed from the event log.
+
+    `log` is complete: it includes the first `offset` entries, which the server has compacted into a snapshot.
+    """
 
     term: int = 0
     vote: int = NOBODY
@@ -39,7 +43,7 @@ class ObservedState(NamedTuple):
     log: tuple[RecordedEntry, ...] = ()
     offset: int = 0
     saved: int = 0
-    """The last index of the snapshot on its disk, or 0 if that is unknown."""
+    """The last index of the snapshot on the server's disk, or 0 if it is unknown."""
 
     def command_at(self, index: int) -> int | None:
         return self.log[index - 1].command if 0 < index <= len(self.log) else None
@@ -47,17 +51,18 @@ class ObservedState(NamedTuple):
 
 @dataclass(eq=False)
 class ServerStep:
-    """Something that one server does or suffers.
+    """One thing that happens at a server, such as handling a message, applying an entry or crashing.
 
     Attributes:
-        position: That of its last event in the run.
-        event: Its first event.
-        input: Its event as a step of the specification. None for faults, and for the state machine.
-        sent_at: The position of the event that has sent `message`.
-        place: The line before which the state has changed.
-        is_guessed: Whether it may have had another input. Then a deviation in it says nothing.
-        count: The number of similar steps for which it stands in a shown_steps.
-        repeats: Whether it stands for the calls that repeat in a stall.
+        position: The index in the event log of the step's last event.
+        event: The step's first event.
+        input: What triggered the step, in the specification's terms. None for things that the specification does not
+            model, such as faults and the state machine.
+        sent_at: The index of the event that sent `message`.
+        place: The source line at which the change of state was noticed.
+        is_guessed: Whether `input` is only a guess, in which case the step is not reported as a deviation.
+        count: How many similar steps this step summarizes in a report.
+        repeats: Whether the step is an example of the RPCs that keep repeating during a stall.
     """
 
     position: int
@@ -117,7 +122,10 @@ def request_of(event: RunEvent) -> trace.Message:
 def reply_to(
     request: trace.Message, reply: RecordedMessage, replier: ObservedState, is_readable: bool
 ) -> trace.Message:
-    """Return a reply in the terms of a trace. If its fields do not tell the answer, the state of its sender does."""
+    """Convert a recorded reply into a trace message.
+
+    If the reply's fields could not be decoded, the replier's state shows whether it accepted the request.
+    """
     is_told = reply.type in ("RequestVote", "PreVote", "AppendEntries")
     is_ok = reply.ok if is_told else replier.term == request.term and has_accepted(replier, request)
     # A caller knows the term of its call, so many handlers leave that of a reply at 0.
@@ -148,7 +156,7 @@ def has_accepted(view: ObservedState, request: trace.Message) -> bool:
 
 @dataclass
 class ObservedCall:
-    """A request, and its reply. `sent_at` and `replied_at` are positions in the run."""
+    """An RPC with its request and reply. `sent_at` and `replied_at` are indexes into the event log."""
 
     id: int
     request: trace.Message
@@ -160,7 +168,10 @@ class ObservedCall:
 
 
 def transient_states(events: Sequence[RunEvent]) -> set[int]:
-    """Return the positions of the states that last for no time, such as those between the two writes of a vote."""
+    """Return the indexes of the "state" events that show a half-finished update, and should be ignored.
+
+    Such a state is replaced at the same virtual time. For example, a voter sets its term just before it sets its vote.
+    """
     transient = set()
     latest: dict[int, int] = {}
     for position, event in enumerate(events):
@@ -176,7 +187,11 @@ def transient_states(events: Sequence[RunEvent]) -> set[int]:
 
 
 class ServerStepBuilder:
-    """Builds the `steps` of a run. If its states cannot be read, they have the term and the applied commands."""
+    """Converts the events of a run into a list of server steps, which it stores in `steps`.
+
+    If the library's internal state cannot be read, the steps show only what its interface reveals, such as terms and
+    applied commands.
+    """
 
     def __init__(self, events: Sequence[RunEvent], servers: int) -> None:
         self.is_readable = not any(event.kind == "unreadable" for event in events)
@@ -192,7 +207,7 @@ class ServerStepBuilder:
         self._campaigns = {(server, m.term) for server, m in requests if m.type.startswith("RequestVote")}
         self._led = {(e.server, e.term) for e in events if e.kind == "leadership" and e.ok}
         self._own_votes = {(e.server, e.state.term) for e in events if e.state and e.state.vote == e.server}
-        """By server and term: those that the run has yet to show."""
+        """The pairs (server, term) for which a later event will show that the server voted for itself."""
         self._proposed = {(e.server, e.command) for e in events if e.kind == "propose"}
         self._role_since = [0] * servers  # the time at which each server's current term and role were first seen
         self._position = 0
@@ -225,7 +240,10 @@ class ServerStepBuilder:
             step.place = event.place or step.place
 
     def _change(self, event: RunEvent, after: ObservedState) -> None:
-        """Add a change without an input. Directly after a reply, it is the effect of that reply."""
+        """Record a state change that has no obvious trigger.
+
+        If the server has just received a reply, the change joins that step. Otherwise, it becomes a new step.
+        """
         last = self._input_steps[event.server][-1]
         is_effect = last.event.kind == "return" and last.event.time + 2 >= event.time and not last.sends
         is_effect &= after.offset == last.after.offset  # the state machine asks for a compaction, not a reply
@@ -269,7 +287,10 @@ class ServerStepBuilder:
             self._change(event, after)
 
     def _appends_own_entries(self, server: int, before: ObservedState, after: ObservedState) -> bool:
-        """Return whether a log only grows, by commands that this server was given or by no-ops of its own term."""
+        """Return whether the log changed as it does when a leader appends entries.
+
+        Every new entry must be a command that was proposed to this server, or a no-op of a term in which it campaigned.
+        """
         is_own = [
             (server, entry.command) in self._proposed
             or (not entry.command and (entry.term, server) == (after.term, after.vote))
@@ -278,7 +299,10 @@ class ServerStepBuilder:
         return bool(is_own) and all(is_own) and after.log[: len(before.log)] == before.log
 
     def _campaigns_in(self, server: int, before: ObservedState, after: ObservedState) -> bool:
-        """Some servers keep their own vote when they enter a later term as followers."""
+        """Return whether the server started an election between the states `before` and `after`.
+
+        A vote for itself in a new term is not enough, because some followers keep their old vote when the term changes.
+        """
         is_new = before.vote != server or (after.term > before.term and (server, after.term) in self._campaigns)
         return after.vote == server and is_new
 
@@ -294,7 +318,11 @@ class ServerStepBuilder:
         return ObservedState(state.term, state.vote, role, commit, log, state.offset, state.saved)
 
     def _cause_of(self, event: RunEvent, before: ObservedState, after: ObservedState) -> ObservedCall | None:
-        """Return the request that has caused a change. In some libraries, another goroutine than its handler acts."""
+        """Return the RPC that caused a state change, or None if no RPC fits.
+
+        Usually the RPC's handler makes the change. Some libraries use another goroutine, so recent requests are also
+        matched by their contents.
+        """
         if event.call in self._calls and self._calls[event.call].reply is None:
             return self._calls[event.call]
         recent = [call for call in reversed(self._delivered[event.server][-20:]) if call.request.term == after.term]
@@ -330,7 +358,10 @@ class ServerStepBuilder:
             self._change(event, view._replace(role="leader"))
 
     def _on_leadership(self, event: RunEvent) -> None:
-        """Use an answer of the server, which was true at some moment between the question and this event."""
+        """Update the server's role after it has told us whether it leads.
+
+        The answer may be out of date, because the role can change while the server is answering.
+        """
         view = self.views[event.server]
         is_current = event.age == 0 or event.time - event.age > self._role_since[event.server] + 1
         if not self.is_readable and (event.term > view.term or (event.term < view.term and is_current)):

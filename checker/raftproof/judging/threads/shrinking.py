@@ -28,14 +28,20 @@ from raftproof.judging.threads.schedules import (
 RATES_BY_HARSHNESS = ("pause", "delay_request", "hold", "crash", "delay_reply", "lose", "snapshot")
 
 OTHER_SEEDS = 4
-"""So many are tried for each simpler schedule."""
+"""How many more seeds to try when a simplified schedule no longer fails with its own seed."""
 
 SHORT_LIVENESS_TEST = 9 * SECOND
-"""A stall is expensive to watch. So attempts give up sooner, and their results must be confirmed."""
+"""A shorter time limit for liveness tests, used while searching and shrinking.
+
+Simulating a stall is expensive. A stall that is found with this limit must be confirmed with the full limit.
+"""
 
 
 def pinned(run: SimulatedRun, end: int) -> FaultSchedule:
-    """Return the schedule up to the event at a position, with a list of its faults in place of their rates."""
+    """Return a schedule that replays `run` up to event number `end`, with every fault listed explicitly.
+
+    Listing the faults, instead of their probabilities, lets the shrinker remove them one at a time.
+    """
     faults: dict[int, list[SingleFault]] = {}
     current: list[SingleFault] = []
     for event in run.events[: end + 1]:
@@ -48,7 +54,10 @@ def pinned(run: SimulatedRun, end: int) -> FaultSchedule:
 
 
 class FaultShrinker:
-    """Finds smaller schedules with a symptom, within a budget of work. `found` has them, the smallest last."""
+    """Searches for smaller schedules that fail in the same way, until its budget is spent.
+
+    `found` collects these schedules, with the smallest last.
+    """
 
     def __init__(self, program: Program, schedule: FaultSchedule, symptom: Symptom, max_work: int) -> None:
         self.found = [schedule]
@@ -57,7 +66,7 @@ class FaultShrinker:
         self._work_left = max_work
         self._current = schedule
         self._is_pinned = False
-        """Whether the current schedule lists its faults. Until then it has their rates, and any seed may do."""
+        """Whether the current schedule lists its faults explicitly, rather than drawing them at random."""
 
     def shrink(self) -> None:
         reserve = self._work_left // 2
@@ -68,7 +77,10 @@ class FaultShrinker:
         self._repeat(self._drop_faults, self._drop_steps, self._simplify)
 
     def with_other_seeds(self, count: int, max_work: int) -> Iterator[FaultSchedule]:
-        """Yield the smallest schedule with other seeds that show the symptom. Some have fewer failed elections."""
+        """Yield copies of the smallest schedule that still fail with a different seed.
+
+        Another seed may give a run that is easier to read, for example with fewer failed elections.
+        """
         best, self._work_left = self.found[-1], max_work
         with suppress(LimitReachedError):
             yield from (self.found[-1] for seed in range(count) if self._try(replace(best, seed=seed)))
@@ -83,7 +95,7 @@ class FaultShrinker:
                     shrink_once()
 
     def _try(self, schedule: FaultSchedule) -> bool:
-        """Keep a schedule if it shows the symptom."""
+        """Run a schedule, and return whether it still fails in the same way. If so, continue shrinking from it."""
         if self._work_left <= 0:
             raise LimitReachedError
         run = self._program.run(with_liveness_limit(schedule, SHORT_LIVENESS_TEST))
@@ -118,7 +130,7 @@ class FaultShrinker:
             pass
 
     def _drop_steps(self) -> None:
-        """The last step stays, for the symptom to show in."""
+        """Remove as many steps as possible, except the last step, in which the failure occurs."""
 
         def attempt(kept: Sequence[ScheduleStep]) -> FaultSchedule | None:
             return self._current if self._try_steps([*kept, self._current.steps[-1]], other_seeds=0) else None
@@ -138,7 +150,7 @@ def with_liveness_limit(schedule: FaultSchedule, duration: int) -> FaultSchedule
 
 
 def simpler_at(steps: Sequence[ScheduleStep], id: int) -> Iterator[list[ScheduleStep]]:
-    """Yield the steps without one of them, and with simpler forms of it."""
+    """Yield variants of `steps` in which the step with this `id` is removed or simplified."""
     for position, step in enumerate(steps):
         if step.id == id:
             if position < len(steps) - 1:

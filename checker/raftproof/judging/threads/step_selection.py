@@ -12,7 +12,7 @@ from raftproof.oracle.inference import is_refusal
 from raftspec import properties
 
 OF_THE_NETWORK = frozenset(["partition", "elect", "recover"])
-"""Kinds of events that happen at no server."""
+"""The kinds of events that change the network as a whole, rather than one server."""
 
 ALWAYS_SHOWN = frozenset(["crash", "resume", "snapshot", "restore", "transfer", "failure"])
 
@@ -25,7 +25,10 @@ MAX_WAITERS = 4
 def select_steps(
     steps: Sequence[ServerStep], violation: RunViolation, causes: Collection[ServerStep], is_readable: bool
 ) -> list[ServerStep]:
-    """Return the steps that lead to a violation: faults, won elections, and changes of logs and commit indexes."""
+    """Select the steps that a reader needs in order to understand a violation.
+
+    These are mainly faults, successful elections, and changes to logs and commit indexes.
+    """
     steps = [step for step in steps if step.position <= violation.position]
     violating_steps = [step for step in steps if step.position in violation.positions and not step.input]
     if violation.symptom.kind == "stall":
@@ -45,7 +48,10 @@ def select_steps(
 
 
 def proposals_of(steps: Sequence[ServerStep], violating_steps: Sequence[ServerStep]) -> Iterator[ServerStep]:
-    """Yield the proposals that the violation applies, unless a server is known to have accepted them."""
+    """Yield the steps that proposed the wrongly applied commands, so that a report shows where they came from.
+
+    A command is skipped if a server reported accepting it, because the report already shows that step.
+    """
     accepted = {step.event.command for step in steps if step.event.kind == "promise"}
     commands = {step.event.command for step in violating_steps if step.event.kind == "apply"} - accepted
     return (step for step in steps if step.event.kind == "propose" and step.event.command in commands)
@@ -81,7 +87,7 @@ def delayed_calls(steps: Sequence[ServerStep]) -> set[int]:
 
 
 def counted_votes(steps: Sequence[ServerStep]) -> set[int]:
-    """Return the calls with the votes that a leader has got before it began to lead."""
+    """Return the ids of the RequestVote RPCs whose votes helped to elect a leader."""
     won = {(step.server, step.after.term) for step in steps if step.after.role == "leader"}
     granted = [step for step in steps if isinstance(step.message, trace.RequestVoteResponse) and step.message.granted]
     return {step.call for step in granted if step.before.role != "leader" and (step.server, step.after.term) in won}
@@ -90,7 +96,10 @@ def counted_votes(steps: Sequence[ServerStep]) -> set[int]:
 def summarized(
     shown: Sequence[ServerStep], kept: Collection[ServerStep], steps: Sequence[ServerStep]
 ) -> list[ServerStep]:
-    """In a long stretch of ordinary replication, join the steps of the same kind at each server."""
+    """Shorten a report by merging similar steps in each long stretch of ordinary replication.
+
+    The steps in `kept` are never merged.
+    """
     late_calls = delayed_calls(steps)
 
     def is_routine(step: ServerStep) -> bool:
@@ -107,7 +116,7 @@ def summarized(
 
 
 def joined(stretch: Sequence[ServerStep]) -> list[ServerStep]:
-    """Return one step of each kind with the changes of all: first the appends and stores, then the commits."""
+    """Merge a stretch of replication into at most two steps per server: one for appends and one for commits."""
     kinds: dict[tuple[int, bool], list[ServerStep]] = {}
     for step in stretch:
         is_commit = step.input is not None and step.before.log == step.after.log
@@ -120,7 +129,10 @@ def joined(stretch: Sequence[ServerStep]) -> list[ServerStep]:
 
 
 def brings_news(step: ServerStep, known: set[object], is_readable: bool) -> bool:
-    """Return whether a message is the first of its kind that matters, although no log shows its effect."""
+    """Return whether a step's message is worth reporting even if it changed no log.
+
+    An example is the arrival of a snapshot. `known` collects such messages, so that repetitions are not reported.
+    """
     message, count = step.message, len(known)
     is_accepted = any(isinstance(sent, trace.AppendEntriesResponse) and sent.success for sent in step.sends)
     if isinstance(message, trace.InstallSnapshot):
@@ -135,13 +147,13 @@ def brings_news(step: ServerStep, known: set[object], is_readable: bool) -> bool
 
 
 def earlier_steps(steps: Sequence[ServerStep], step: ServerStep) -> Iterator[ServerStep]:
-    """Yield the steps of the same server before a step, the latest first."""
+    """Yield the steps in which the same server handled an input, going backwards in time from `step`."""
     own = (other for other in reversed(steps) if other.server == step.server and other.input)
     return (other for other in own if other.position <= step.position)
 
 
 def last_commit(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep | None:
-    """Return the step in which a server has learned that the entry is committed which it applies."""
+    """If `violating` applies an entry, return the step in which its server learned that the entry was committed."""
     earlier = earlier_steps(steps, violating) if violating.event.kind == "apply" else ()
     return next((step for step in earlier if step.before.commit < violating.event.index <= step.after.commit), None)
 
@@ -154,7 +166,11 @@ def last_reply(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep
 
 
 def shown_as(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep:
-    """Return the step that says the same as an event, and more; else the event itself."""
+    """Return the step that best presents a violating event to the reader.
+
+    For a claim of leadership, this is the step that won the election. For a vote, it is the step that handled the
+    request. Any other event is shown as it is.
+    """
     event = violating.event
     for step in earlier_steps(steps, violating):
         is_elected = step.before.role != "leader" and (step.after.role, step.after.term) == ("leader", event.term)
@@ -167,7 +183,10 @@ def shown_as(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep:
 
 
 def causal_past(steps: Sequence[ServerStep], targets: Sequence[ServerStep]) -> list[ServerStep]:
-    """Leave out the steps that no chain of messages connects with a target. Faults stay: they prevent such chains."""
+    """Return only the steps that could have influenced one of `targets` through a chain of messages.
+
+    Faults are always kept, because they explain why other messages did not arrive.
+    """
     needed_until: dict[str, int] = {}
     for target in targets:
         name = server_name(target.server)
@@ -183,7 +202,7 @@ def causal_past(steps: Sequence[ServerStep], targets: Sequence[ServerStep]) -> l
 
 
 def with_timeouts(shown: Sequence[ServerStep], steps: Sequence[ServerStep]) -> list[ServerStep]:
-    """Add the start of each election that is shown."""
+    """Return `shown`, with the timeout added that started each of its elections."""
     asked = {(step.message.sender, step.message.term) for step in shown if isinstance(step.message, trace.RequestVote)}
     asked |= {(server_name(step.server), step.after.term) for step in shown if step.after.role == "leader"}
     timeouts = [
@@ -194,7 +213,7 @@ def with_timeouts(shown: Sequence[ServerStep], steps: Sequence[ServerStep]) -> l
 
 
 def without_idle_partitions(shown: Sequence[ServerStep]) -> list[ServerStep]:
-    """Of changes of the network in a row, keep the last one, unless it changes nothing."""
+    """Remove the network changes that have no effect, or that are replaced before any other step is shown."""
     kept = []
     network: tuple[str, tuple[int, ...]] = ("partition", ())
     for is_of_network, group in groupby(shown, lambda step: step.event.kind in OF_THE_NETWORK):
@@ -211,7 +230,11 @@ def without_idle_partitions(shown: Sequence[ServerStep]) -> list[ServerStep]:
 def steps_of_stall(
     steps: Sequence[ServerStep], violation: RunViolation, causes: Collection[ServerStep], is_readable: bool
 ) -> Iterator[ServerStep]:
-    """Yield the way into a stall, the beginning of the liveness test, the calls that repeat, and blocked goroutines."""
+    """Yield the steps to report for a stall.
+
+    They show how the cluster got into the stall, what it did first after faults stopped, which RPCs keep repeating, and
+    which goroutines are blocked.
+    """
     start = violation.positions[0]
     changes = list(notable(steps, is_readable))
     yield from causes
@@ -236,7 +259,11 @@ def is_setback(step: ServerStep) -> bool:
 
 
 def repeating(steps: Sequence[ServerStep], violation: RunViolation) -> list[ServerStep]:
-    """Return some calls of the stalled servers, from the second half of the liveness test; refusals first."""
+    """Mark and return a few examples of the RPCs that keep repeating during a stall.
+
+    The examples involve the stalled servers, and come from the second half of the liveness test. Refused requests and
+    snapshots are preferred, because they are the most likely to explain the stall.
+    """
     if violation.symptom.detail == DEADLOCK:
         return []
     began = next(step.event.time for step in steps if step.position == violation.positions[0])

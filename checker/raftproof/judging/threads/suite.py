@@ -1,7 +1,7 @@
-"""Runs many seeds on all cores, then shrinks a run of each symptom.
+"""Runs many seeds on all cores, and then shrinks a failing run for each symptom.
 
-The budget counts work, not seconds, and the rounds do not depend on the number of workers. The result is therefore the
-same for any number of workers.
+The budget counts simulated operations rather than seconds, and the seeds are always batched in the same way. The result
+is therefore the same for any number of workers.
 """
 
 import time
@@ -29,7 +29,7 @@ from raftproof.judging.threads.reproductions import (
 from raftproof.judging.threads.schedules import FaultSchedule
 from raftproof.judging.threads.shrinking import SHORT_LIVENESS_TEST, pinned, with_liveness_limit
 
-# In points of the deterministic runtime. A core does about a million per second.
+# Budgets, in scheduling points (see `SimulatedRun.work`). A core does about a million per second.
 SEARCH_WORK = 50_000_000
 SEARCH_WORK_WITH_FINDINGS = 40_000_000
 SHRINK_WORK = 6_000_000
@@ -40,9 +40,9 @@ BATCHES_PER_PASS = 24
 REPEAT_EVERY = 16
 MAX_SHRUNK_SYMPTOMS = 10
 MAX_ATTEMPTS = 3
-"""So many runs with one symptom are shrunk at most."""
+"""The maximum number of failing runs to shrink for each symptom."""
 SHORT_NARRATION = 40
-"""For a longer one, another run with the same symptom is shrunk, too."""
+"""If a reproduction has this many steps or more, another failing run is shrunk in the hope of a shorter one."""
 
 ACTIVITIES = {
     "crash": "crashes",
@@ -56,7 +56,7 @@ FAULT_NAMES = {"lose": "lost messages", "delay": "late messages", "pause": "paus
 
 @dataclass(frozen=True)
 class ThreadsPlan:
-    """The options of a suite. `runs` replaces the budget."""
+    """The options of a suite. If `runs` is set, it fixes the number of runs instead of `effort`."""
 
     fault_kinds: frozenset[FaultKind]
     first_seed: int = 1
@@ -65,7 +65,7 @@ class ThreadsPlan:
     servers: int | None = None
     fail_fast: bool = False
     deadline: float | None = None
-    """In the seconds of time.time()."""
+    """When the suite must stop, as a value of `time.time()`, or None for no time limit."""
     tells_indexes: bool = False
 
     @property
@@ -75,10 +75,10 @@ class ThreadsPlan:
 
 @dataclass
 class RunTotals:
-    """The sum of some runs."""
+    """The combined statistics and failures of several runs."""
 
     runs: Counter[str] = field(default_factory=Counter)
-    """By the part of the suite."""
+    """The number of runs of each scenario."""
     statistics: Counter[str] = field(default_factory=Counter)
     work: int = 0
     microseconds: int = 0
@@ -86,7 +86,7 @@ class RunTotals:
     candidates: list[Candidate] = field(default_factory=list)
     cluster_sizes: set[int] = field(default_factory=set)
     open_conditions: dict[int, str] = field(default_factory=dict)
-    """Why the run of a seed decides nothing."""
+    """Maps the seed of each inconclusive run to the reason why it is inconclusive."""
 
     def add(self, other: "RunTotals") -> None:
         self.runs += other.runs
@@ -104,7 +104,10 @@ VIOLATION_NOT_REPEATED = f"a property was violated, but {NOT_REPEATED}"
 
 
 def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], seeds: range) -> RunTotals:
-    """Run some seeds. A sample is repeated, and so is each run with a symptom that is not `known` from earlier ones."""
+    """Run the schedule of each seed, and return the combined results.
+
+    To check reproducibility, a sample of the runs is executed twice, as is every run whose symptom is not yet `known`.
+    """
     totals = RunTotals()
     for seed in takewhile(lambda _: not plan.is_late, seeds):
         part, schedule = schedule_for(seed, plan.fault_kinds, plan.servers)
@@ -163,16 +166,20 @@ def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSche
 
 
 def shrink_work(effort: float, symptoms: int) -> int:
-    """Return the budget of a first attempt, so that shrinking all symptoms costs about as much as the search.
+    """Return the budget for shrinking the first failing run of each symptom.
 
-    The further attempts for a symptom cost as much again as the first attempt.
+    Further runs with the same symptom can double the cost. The budget is chosen so that all shrinking together costs
+    about as much as the search did.
     """
     share = int(SEARCH_WORK_WITH_FINDINGS * effort) // (2 * max(symptoms, 1))
     return max(MIN_SHRINK_WORK, min(share, SHRINK_WORK))
 
 
 def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[RunReproduction]:
-    """Shrink the most promising run of a symptom, and further ones that may be shorter or show another bug."""
+    """Shrink some of the runs that fail with one symptom, and return their best reproductions.
+
+    After the most promising run, another run is shrunk only if it may give a shorter result or reveal a different bug.
+    """
     best: dict[frozenset[str], RunReproduction] = {}  # by the features that it needs
 
     def is_promising(candidate: Candidate) -> bool:
@@ -190,13 +197,16 @@ def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[
 
 
 class ThreadsSuite:
-    """Runs a plan. After KeyboardInterrupt it has the results so far, and the reason in `early_end`."""
+    """Searches for failing runs and shrinks them, as a `ThreadsPlan` specifies.
+
+    If the suite stops early, for example after Ctrl-C, it keeps its results so far, and `early_end` says why.
+    """
 
     def __init__(self, program: Program, plan: ThreadsPlan, progress: Callable[[SuiteProgress], None]) -> None:
         self.plan = plan
         self.totals = RunTotals()
         self.reproductions: dict[Symptom, list[RunReproduction]] = {}
-        """The list is empty if no run with the symptom has repeated."""
+        """The reproductions of each symptom. An empty list means that the symptom could not be reproduced."""
         self.early_end = ""
         self._program = program
         self._progress = progress
@@ -214,14 +224,14 @@ class ThreadsSuite:
                 self.reproductions[symptom] = list(islice(filter(None, found), 1))
 
     def candidates(self) -> dict[Symptom, list[Candidate]]:
-        """Return the runs with each symptom, the most promising first."""
+        """Group the failing runs by symptom, with the best candidates for shrinking first."""
         found = defaultdict(list)
         for candidate in sorted(self.totals.candidates, key=lambda candidate: (candidate.rank, candidate.found_by)):
             found[candidate.symptom].append(candidate)
         return found
 
     def _done(self) -> float:
-        """Return the finished part of the search."""
+        """Return the progress of the search as a fraction, where 1 means finished."""
         if self.plan.runs is not None:
             return self.totals.runs.total() / self.plan.runs
         budget = SEARCH_WORK_WITH_FINDINGS if self.totals.candidates else SEARCH_WORK

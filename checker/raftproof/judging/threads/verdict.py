@@ -79,7 +79,7 @@ def judgement_of(suite: ThreadsSuite, subject: str, skipped: list[SkippedPart], 
 
 
 def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[RunReproduction], ...]:
-    """Order findings for a reader: the short ones by severity and length, then the ones that did not shrink well."""
+    """Sort findings by severity and then by length, but put those with very long reproductions last."""
 
     def key(finding: Finding[RunReproduction]) -> tuple[bool, int, int]:
         return finding.main.length > SHORT_NARRATION, get_args(FaultClass).index(finding.kind), finding.main.length
@@ -88,7 +88,10 @@ def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[R
 
 
 def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
-    """Leave out a stall of a majority if all servers have the same one: that says more."""
+    """Drop the reproductions of redundant stalls.
+
+    A stall with a minority of the servers down is redundant if the same stall also occurs with all servers up.
+    """
 
     def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
         violated = (found.symptom.requirement, other.symptom.requirement)
@@ -101,7 +104,7 @@ def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproducti
 
 
 def undecided_parts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
-    """Yield the reasons why a clean run is inconclusive."""
+    """Yield the reasons why the verdict is inconclusive even if the suite has no findings."""
     if suite.early_end:
         yield SkippedPart(REST_OF_THE_SUITE, suite.early_end)
     for symptom, found in suite.reproductions.items():

@@ -80,7 +80,10 @@ class ObservedStep(ActionSequence):
         self._before = before
         self._log = log
         self._consequences: tuple[tuple[int, str], ...] = ()
-        """The guards to suppress because an earlier guard was false, each with its action's position in `taken`."""
+        """The guards not to report, because they fail only as a result of a guard that was already reported.
+
+        Each is paired with the index of its action in `taken`.
+        """
 
     def deviate(self, violation: StepViolation) -> None:
         position = len(self.taken)
@@ -114,9 +117,10 @@ class ObservedStep(ActionSequence):
             infer_actions(self, self._step, None, self._log)
 
     def _restart(self, goes_on: bool) -> None:
-        """Take Restart, with the earliest configuration that equals the reported members.
+        """Take the Restart action that best fits the reported state.
 
-        Later configuration changes are applied when a step needs them.
+        If the reported members occur several times in the log, the earliest occurrence is chosen, because later changes
+        can still be applied when a step needs them.
         """
         state = self._step.state
         kept = self._log.cut(state.last).common_with(self.now.log)
@@ -139,7 +143,7 @@ class ObservedStep(ActionSequence):
     # Designs that are no deviation
 
     def _is_waived(self, violation: StepViolation) -> bool:
-        """Return whether a false guard belongs to a known safe design. `self.now` is the state before the action."""
+        """Return whether to ignore a broken guard, because the step follows a design that is known to be safe."""
         guard = violation.guard
         if guard == "some server has started an election in that term":
             return self._has_begun_an_election()
@@ -177,13 +181,20 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, votes_granted=self._before.votes_granted)
 
     def _campaign_in_current_term(self) -> None:
-        """Take Timeout as if the server entered its term now, so that the guards about its members are checked."""
+        """Make the server a candidate without changing its term.
+
+        This takes Timeout from the previous term, so that the action's guards about membership are still checked.
+        """
         self.now = replace(self.now, current_term=self.now.current_term - 1)
         apply_for(ActionSequence.time_out, self, self._step, self._log)
         self.time_out()
 
     def delete_divergent_entries(self, contents: Iterable[Content]) -> None:
-        """Explain the shorter log of a follower, if one of `contents` is a message from its leader without entries."""
+        """Explain why a follower has truncated its log without receiving new entries.
+
+        This is allowed if `contents` includes a message from the current leader, and that leader lacks the deleted
+        entries.
+        """
         state = self._step.state
         last = self._log.last
         if state.role in ("candidate", "leader") or last >= self.now.log.last or self._log != self.now.log.cut(last):
@@ -249,7 +260,7 @@ class ObservedStep(ActionSequence):
         self.now = replace(self.now, voted_for=None, votes_granted=frozenset())
 
     def lead_as_follower(self) -> None:
-        """Make a sole voter a candidate in its current term, as if it had entered that term by Timeout."""
+        """Let the only voter lead without an election, by treating it as a candidate in its current term."""
         before = self.now
         if not may_lead_unelected(self.n, before, self._actions.when_appended):
             return
@@ -402,7 +413,10 @@ class ObservedStep(ActionSequence):
             self.deviate(StepViolation("Apply", violation.reason, "learners") if is_harmless else violation)
 
     def _keep_vote(self) -> None:
-        """Adopt a vote that the server kept from an earlier term. The server must not send it in this term."""
+        """Handle a server that did not clear its vote when it entered a newer term.
+
+        This is a harmless deviation, as long as the server does not send that old vote in the new term.
+        """
         vote = self._step.state.vote
         is_newer = self.now.current_term > self._before.current_term
         if is_newer and self.now.voted_for is None and vote is not None and vote == self._before.voted_for:
@@ -410,10 +424,9 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
     def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
-        """Return whether `violation` is about a missing quorum, although the reported counts do form a quorum.
+        """Return whether a missing quorum is only the result of wrongly counted votes or match indexes.
 
-        The counts are the votes or the match indexes. Wrong counts are already a deviation of their own, so the missing
-        quorum need not be reported as well.
+        Wrong counts are already reported as a deviation, so the missing quorum need not be reported as well.
         """
         state = self._step.state
         now = self.now
@@ -450,7 +463,10 @@ class ObservedStep(ActionSequence):
         return violation
 
     def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
-        """Adopt the reported state. Facts that the report does not include are kept where they still apply."""
+        """Continue from the state that the server reported, although the specification does not explain it.
+
+        Facts that the server does not report, such as received votes, are kept where they still apply.
+        """
         state = self._step.state
         now = self.now
         is_same_term = state.term == now.current_term

@@ -26,13 +26,13 @@ HISTORY_SIGNS = re.compile(
 
 
 def detect_format(lines: Lines) -> FormatName:
-    """Return the format that the first line shows, and leave that line to be read. Raises FormatError without one."""
+    """Detect a trace's format from its first line, without consuming the line. Raises FormatError if it is empty."""
     if not (first := lines.peek()):
         raise lines.error("the trace has no steps", 0)
     return "etcd" if parse_signature(first).file_kind is FileKind.ETCD_TRACE else "raftproof"
 
 
 def require_no_history(lines: Lines, text: str) -> None:
-    """Raise FormatError if an invalid line is the first one and looks like that of a history."""
+    """Raise a helpful FormatError if the file's first line looks like a client history rather than a trace."""
     if lines.number == 1 and HISTORY_SIGNS.search(text):
         raise lines.error("this looks like a history of clients, not a trace of servers: use raftproof judge history")

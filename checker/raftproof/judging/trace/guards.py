@@ -25,16 +25,16 @@ class Guard(NamedTuple):
     """The name for reports and `--allow`. It describes a step that deviates from the guard."""
     action: str
     guard: str
-    """The `guard` of its violations."""
+    """The key that identifies this guard in `StepViolation.guard`."""
     is_needed: bool
     """Whether the proof needs it. A step that deviates from a needed guard is unsafe."""
 
 
 UNCHANGED = "Unchanged Variables"
-"""The requirement that is broken by a value that changes in a step without the message that could change it."""
+"""The action name to report when a value changes although no message could have changed it."""
 
 PENDING_WRITES = "Pending Writes"
-"""The requirement that nothing is acknowledged, voted or counted that is not on the disk."""
+"""The action name to report when a vote, an acknowledgement or a commit relies on data that is not on disk."""
 
 UNCONFIRMED_READ = "read-without-a-quorum"
 """The guard that is checked only for an adapter that declares "lease_free_reads"."""
@@ -65,7 +65,7 @@ HARMLESS = {
     "Apply": {"report-other-learners": "learners"},
     "Network": {"repeat-or-reorder-messages": "delivery"},
 }
-"""For each action, the name and the key of each guard that the proof does not need."""
+"""The guards that the safety proof does not need, as {action: {name for `--allow`: `StepViolation.guard`}}."""
 
 NEEDED = {
     "Timeout": {"campaign-two-changes-behind": "its log has at most one change that is not yet in effect"},
@@ -147,14 +147,14 @@ NEEDED = {
     UNCHANGED: {"vote-changes-without-a-request": "vote", "log-changes-without-entries": "log"},
     "Network": {"receive-what-nobody-sent": "never sent"},
 }
-"""The same for the guards that the proof needs."""
+"""The guards that the safety proof needs, in the same form as `HARMLESS`."""
 
 
 EFFECT_NAMES = {
     "HandleRequestVote.vote": "wrong-vote-after-a-request",
     "HandleAppendEntries.log": "wrong-log-after-entries",
 }
-"""Descriptive names for two effects, to distinguish them from the guards of `UNCHANGED` about the same values."""
+"""Clearer names for two generated guards, which users could otherwise confuse with the `UNCHANGED` guards."""
 
 
 def all_guards() -> Iterator[Guard]:
@@ -175,15 +175,18 @@ BY_GUARD = {(guard.action, guard.guard): guard for guard in all_guards()}
 
 
 def guard_of(violation: StepViolation) -> Guard:
-    """Return the guard that is false. One without a name counts as needed, and cannot be allowed."""
+    """Return the guard that `violation` breaks.
+
+    Breaking a guard that is not in the tables counts as unsafe, and `--allow` cannot waive it.
+    """
     unnamed = Guard(f"{violation.action}: {violation.guard}", violation.action, violation.guard, True)
     return BY_GUARD.get((violation.action, violation.guard), unnamed)
 
 
 def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) -> frozenset[str]:
-    """Return the names of the guards that `--allow` waives. An action stands for its harmless guards.
+    """Expand the names given to `--allow` into guard names. The name of an action means all its harmless guards.
 
-    Raises UsageError for an unknown name, which may also suggest one of the `other_names` that the caller accepts.
+    Raises UsageError for an unknown name. The error may suggest one of `other_names`, which the caller also accepts.
     """
     allowed: set[str] = set()
     if isinstance(names, str):

@@ -1,4 +1,4 @@
-"""The earlier states of a server, which explain a message that leaves late and a campaign that resumes.
+"""Remembers a server's earlier states, in order to explain messages that it sends late and resumed campaigns.
 
 A receiver cannot tell a message that has waited in its sender from one that has waited in the network. So a message is
 allowed if its sender could have built it at some earlier time. Within one term and role, the log, the
@@ -18,10 +18,10 @@ from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import SpecServer
 
 MAX_PAST_STATES = 100
-"""Bounds the memory for a long trace. Each term adds up to three states."""
+"""The maximum number of earlier states to remember for a server. Each term adds up to three states."""
 
 MAX_STATES_WHILE_WRITING = 3_000
-"""The bound with pending writes, because a stalled disk holds back the messages of many terms."""
+"""The larger limit on earlier states for traces with pending writes, where a slow disk delays messages longer."""
 
 MAX_UNSENT = 100
 
@@ -36,7 +36,7 @@ RESPONSE_TYPES: dict[type, type] = {
 
 
 class PastState(msgspec.Struct, frozen=True):
-    """A state that a server has left. Up to `kept`, no leader has replaced its entries since."""
+    """An earlier state of a server. Its log entries up to index `kept` have not been overwritten since."""
 
     server: SpecServer
     kept: int
@@ -63,14 +63,14 @@ Unsent = UnsentResponse | UnsentPreVote
 
 
 class ServerPast(msgspec.Struct, frozen=True):
-    """What a server has done before its present state. Immutable.
+    """An immutable record of a server's earlier states, used to explain messages that it sends late.
 
     Attributes:
-        states: The states that it has left, oldest first.
-        unsent: The messages that it may still hold, and that its states alone do not explain.
-        closed_term: The last term in which it has led, or has stored or deleted a membership change. It must not resume
+        states: The earlier states, oldest first.
+        unsent: Responses and pre-vote requests that the server may have built, but has not sent yet.
+        closed_term: The last term in which the server led, or stored or deleted a membership change. It must not resume
             a campaign for that term.
-        fallback: The state before its last step, if a crash may undo that step: see `may_be_undone`.
+        fallback: The state before the last step, if a crash may undo that step: see `may_be_undone`.
     """
 
     states: tuple[PastState, ...] = ()
@@ -79,7 +79,7 @@ class ServerPast(msgspec.Struct, frozen=True):
     fallback: SpecServer | None = None
 
     def with_state(self, left: SpecServer, kept: int, has_pending_writes: bool) -> "ServerPast":
-        """Return the past after the server has left a state, and has kept that state's log up to `kept`."""
+        """Return a copy that also remembers the state `left`, whose log the server has kept up to index `kept`."""
         states = self.states[-(MAX_STATES_WHILE_WRITING if has_pending_writes else MAX_PAST_STATES) :]
         if kept < left.log.last:
             states = tuple(PastState(state.server, min(state.kept, kept)) for state in states)
@@ -91,18 +91,22 @@ class ServerPast(msgspec.Struct, frozen=True):
         return replace(self, unsent=(*self.unsent[-MAX_UNSENT:], *new)) if new else self
 
     def after_crash(self, has_pending_writes: bool) -> "ServerPast":
-        """Return the past after a crash. A transport may outlive its server, but only durable states still count."""
+        """Return what can still explain late messages after the server has crashed.
+
+        The transport may still send messages that were queued before the crash. With pending writes, however, the
+        earlier states may never have reached the disk, so they are forgotten.
+        """
         return ServerPast(closed_term=self.closed_term) if has_pending_writes else replace(self, fallback=None)
 
     def may_hold(self, message: msg.Message) -> bool:
-        """Return whether `message` is one of the unsent messages."""
+        """Return whether the server may have built `message` in an earlier step without sending it."""
         if type(message) is msg.PreVote:
             return UnsentPreVote(message.term, message.last_index, message.last_term) in self.unsent
         is_positive = getattr(message, "granted", False) or getattr(message, "success", False)
         return UnsentResponse(type(message), message.to, message.term, is_positive) in self.unsent
 
     def origin_of(self, message: msg.Message, now: SpecServer) -> PastState:
-        """Return the latest state that fits `message`, or the present state `now` if none fits."""
+        """Return the latest state in which the server could have built `message`, or else its current state `now`."""
         if not fits(message, now):
             for state in reversed(self.states):
                 if fits(message, state.server):
@@ -131,7 +135,10 @@ NO_PAST = ServerPast()
 
 
 def fits(message: msg.Message, server: SpecServer) -> bool:
-    """Return whether `server` has the term and the role that `message` needs, and the entry that a Fetch names."""
+    """Return whether a server in this state could have built `message`.
+
+    The term and the role must match. For a Fetch, the log must also contain the entry that the message names.
+    """
     kind = type(message)
     term = message.term - 1 if kind is msg.PreVote else message.term
     if term != server.current_term:
@@ -142,7 +149,7 @@ def fits(message: msg.Message, server: SpecServer) -> bool:
 
 
 def is_timely(message: msg.Message, state: msg.TraceState) -> bool:
-    """Return whether no earlier state can fit `message` better than the reported `state`. This is the common case."""
+    """Return whether `message` fits the sender's current term and role, so that no earlier state need be tried."""
     kind = type(message)
     return message.term >= state.term and kind is not msg.Fetch and SENDER_ROLES.get(kind, state.role) == state.role
 
@@ -169,10 +176,10 @@ def find_unsent(step: msg.TraceStep, after: SpecServer) -> Iterator[Unsent]:
 
 
 def may_be_undone(step: msg.TraceStep, before: SpecServer, log: SpecLog) -> bool:
-    """Return whether `step` writes to the disk, and sends only messages that may have left before those writes.
+    """Return whether a crash directly after `step` may legally lose the step's disk writes.
 
-    If a server crashes within a step after it has sent anything, its adapter reports the whole step. But the message
-    may have been waiting since an earlier step, and then nobody relies on the writes.
+    An adapter reports a whole step if the server sent anything before it crashed. But those messages may have been
+    queued in an earlier step. If none of them depends on the new writes, losing the writes is harmless.
     """
     state = step.state
     if not step.sends or state.role == "leader" or (before.leader and state.term == before.current_term):
@@ -192,7 +199,10 @@ def may_be_undone(step: msg.TraceStep, before: SpecServer, log: SpecLog) -> bool
 
 
 def undo_step(before: SpecServer, after: SpecServer, disk: msg.TraceState, log: SpecLog) -> SpecServer:
-    """Return the state between `before` and `after` that has the given disk and log, or `after` if there is none."""
+    """Return the state of a server that crashed partway through the step from `before` to `after`.
+
+    `disk` and `log` are what the server restarted with. If no partial step explains them, return `after`.
+    """
     server = after if disk.term == after.current_term else before
     first_vote = before.voted_for if disk.term == before.current_term else None
     shortest = before.log.common_with(server.log)

@@ -10,7 +10,7 @@ from raftspec import properties
 
 
 class LinearizableReads:
-    """Remembers the reads of a cluster. The steps of different servers must be in the order of real time."""
+    """Checks that no read returns stale data. The steps of all servers must be given in real-time order."""
 
     def __init__(self) -> None:
         self._most_applied = 0

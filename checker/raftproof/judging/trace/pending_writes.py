@@ -29,7 +29,10 @@ from raftproof.oracle.server import SpecServer, TermIndex
 
 
 class Promise(msgspec.Struct, frozen=True):
-    """Others rely on a server to have this term or a later one, this vote in it, and its log up to `last`."""
+    """What a server's disk must keep, because other servers rely on it.
+
+    The saved term must be at least `term`, the vote in that term must be `vote`, and the log must reach index `last`.
+    """
 
     term: int = 0
     vote: str | None = None
@@ -41,7 +44,7 @@ class Promise(msgspec.Struct, frozen=True):
 
 
 class DiskPromises:
-    """Tracks one server's disk, its promises, and the past states that a pending write may contain."""
+    """Checks that one server's disk holds everything that its votes, acknowledgements and commits rely on."""
 
     def __init__(self, first_term: int) -> None:
         self._disk = SpecServer(first_term)
@@ -49,7 +52,7 @@ class DiskPromises:
         """The disk contents before the current step."""
         self._promised = Promise()
         self._past = deque[SpecServer](maxlen=MAX_STATES_WHILE_WRITING)
-        """The state before each new term and each truncation, since the last time that no write was pending."""
+        """Earlier in-memory states that a pending write may still put on disk: one for each term and truncation."""
         self._is_idle = True
         self._has_failed = False
 
@@ -104,7 +107,7 @@ class DiskPromises:
             self._past.append(before)
 
     def is_within_queue_model(self, step: msg.TraceStep) -> bool:
-        """Return whether the queue model covers `step`.
+        """Return whether our proof about pending writes (the queue model) covers `step`.
 
         It does if the term and vote are on disk, no write has failed, and no message of an earlier term is sent.
         """

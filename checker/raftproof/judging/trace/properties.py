@@ -36,11 +36,11 @@ class Acknowledged(msgspec.Struct, frozen=True, gc=False):
     """The entries that a server has acknowledged, and so must keep."""
 
     term: int
-    """The latest term in which it has acknowledged entries."""
+    """The latest term in which the server has acknowledged entries."""
     last: int
     """The last index that it has acknowledged in this term. The leader of the term may count on these entries."""
     log: SpecLog
-    """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
+    """All entries that the server has acknowledged in any term, except those that a later leader has overwritten."""
 
 
 class LedTerm(msgspec.Struct, frozen=True, gc=False):
@@ -61,7 +61,7 @@ NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=SpecLog())
 
 
 class SafetyMonitorState(NamedTuple):
-    """The facts about a server's earlier steps that the safety properties need for its later ones."""
+    """What must be remembered about one server in order to check the safety of its next steps."""
 
     vote: Vote | None = None
     acknowledged: Acknowledged = NOTHING_ACKNOWLEDGED
@@ -79,9 +79,12 @@ class SafetyProperties:
         self._acknowledged: dict[str, Acknowledged] = {}
         self._led_terms: dict[str, LedTerm] = {}
         self._commits: dict[str, TermIndex] = {}
-        """The highest commit index, and the term in which the server first had it."""
+        """Each server's highest commit index, with the term in which the server first reached it."""
         self._must_keep: dict[str, int] = {}
-        """The entries up to this index were committed. A restart may lower the commit index, but must keep them."""
+        """For each server, the last committed entry.
+
+        It must stay in the log even if a restart lowers the commit index.
+        """
         self._applied: dict[str, int] = {}
         """The number of entries in the state machine."""
 
@@ -102,7 +105,7 @@ class SafetyProperties:
         return self._committed
 
     def find_gaps(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:
-        """Yield the reasons why the properties may hold only because the trace shows too little."""
+        """Yield warnings that the trace tests very little, such as "no leader was elected"."""
         if not self._leaders:
             yield "no leader was elected"
         elif self._committed.last <= initial_entries:
@@ -178,7 +181,7 @@ class SafetyProperties:
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
 
     def lose_unsynced(self, server: str, kept: int = 0) -> None:
-        """Allow `server` to restart without its committed entries after `kept`, because a step was not durable."""
+        """Allow `server` to lose its committed entries after index `kept`, because they may not be on its disk."""
         self._must_keep[server] = min(kept, self._must_keep.get(server, 0))
 
     def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
@@ -309,7 +312,7 @@ class SafetyProperties:
                 self._check_complete(leader, [server])
 
     def _check_complete(self, leader: str, servers: Iterable[str]) -> None:
-        """Check that `leader` has every entry that any of `servers` knew to be committed before the leader's term."""
+        """Check Leader Completeness: `leader` must have every entry that `servers` committed in earlier terms."""
         led = self._led_terms[leader]
         for server in servers:
             commit = self._commits[server]

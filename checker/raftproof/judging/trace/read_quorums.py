@@ -1,10 +1,9 @@
-"""The guard of reads without a lease: a quorum of voters has confirmed the leader since the read began (thesis 6.4).
+"""Checks that a read without a lease is answered only after a quorum has confirmed the leader (thesis 6.4).
 
-Libraries confirm a read with heartbeats, log entries or messages of their own, so the guard follows causality instead
-of any one protocol. Without a clock, a reader can know that another server's state is recent only if a chain of
-messages leads from the read to that server, and another chain leads back to the answer. The servers on such round
-trips are the read's *on_round_trips*. An acknowledgement of an earlier heartbeat is on no round trip, whenever it
-arrives.
+Libraries confirm a read with heartbeats, log entries or custom messages, so the check follows causality instead of any
+one protocol. A server can confirm a read only if it is on a round trip: a chain of messages leads from the start of the
+read to that server, and another chain leads back to the answer. The acknowledgement of a heartbeat that was sent before
+the read therefore never counts, however late it arrives.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,7 +21,10 @@ RESPONSES = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
 
 
 class CausalPoint(NamedTuple):
-    """The state of a server when it gets an input or ends a step. It may use any configuration from `settled` on."""
+    """A server's state when it receives an input or ends a step, with the messages received or sent then.
+
+    The server may be using the configuration at the log index `settled`, or any later configuration.
+    """
 
     server: str
     state: SpecServer
@@ -32,7 +34,7 @@ class CausalPoint(NamedTuple):
 
 
 class ReadConfirmations:
-    """Checks the first answer to each read. Messages must have unique ids, as they do behind an adapter.
+    """Checks that a quorum confirmed each read before it was first answered. Messages must have unique ids.
 
     Inputs are noted apart from steps, because an adapter need not report a step for an input without a visible effect.
     """
@@ -61,7 +63,10 @@ class ReadConfirmations:
             self._points.append(CausalPoint(step.server, after, settled, sent=tuple(sent.id for sent in step.sends)))
 
     def check_answer(self, server: str, answer: msg.ReadAnswer) -> StepViolation | None:
-        """Return the false guard if the step that was noted last answers a read which no quorum has confirmed."""
+        """Return a violation if no quorum has confirmed the read that `answer` answers, and otherwise None.
+
+        Call `note_step` for the answering step first.
+        """
         start = self._open_reads.pop((server, answer.read), None)
         if start is None:
             return None
@@ -81,13 +86,16 @@ class ReadConfirmations:
 
 
 def find_round_trips(reader: str, points: Sequence[CausalPoint]) -> list[CausalPoint]:
-    """Return the points that happened after the reader's first point and before its last one, the latest first."""
+    """Return the points that lie on a chain of messages from the start of a read to its answer, latest first."""
     after_read = list(follow_messages(reader, points, is_forward=True))
     return list(follow_messages(reader, reversed(after_read), is_forward=False))
 
 
 def follow_messages(origin: str, points: Iterable[CausalPoint], is_forward: bool) -> Iterator[CausalPoint]:
-    """Yield the points that chains of messages reach from the server `origin`, forward or backward in time."""
+    """Yield the points that the server `origin` has influenced through chains of messages.
+
+    If `is_forward` is false, `points` must be in reverse order, and the result is the points that influenced `origin`.
+    """
     servers = {origin}
     messages: set[str | int | None] = set()
     for point in points:
@@ -99,10 +107,11 @@ def follow_messages(origin: str, points: Iterable[CausalPoint], is_forward: bool
 
 
 def find_confirming(on_round_trips: Sequence[CausalPoint], applied: int) -> frozenset[str]:
-    """Return the on_round_trips that cannot have helped a later leader to commit an entry which the answer lacks.
+    """Return the servers that confirm a read whose answer includes the entries up to `applied`.
 
-    Such a witness was in no later term than the leader, or had no entry beyond the answer. The second condition allows
-    a reader to ask a quorum for the lengths of their logs, without any leader.
+    A server confirms the read if it cannot have helped a newer leader to commit more entries. That is the case if its
+    term was at most the leader's, or if its log had no entry after `applied`. The second condition supports designs in
+    which the reader asks a quorum for their log lengths, without any leader.
     """
     reader = on_round_trips[0].state
     answered_term = reader.log.term_at(min(applied, reader.commit_index))

@@ -88,7 +88,7 @@ class SafetyValidator:
         return None
 
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
-        """Judge a step of a server; `before` is None for its first one. Raises StepViolation."""
+        """Check one step, and raise StepViolation if it is wrong. `before` is None for a server's first step."""
         require_fields(step)
         if (step.disk or step.pending or step.event in msg.WRITE_EVENTS) and not self._has_pending_writes:
             raise MalformedStepError(
@@ -136,7 +136,11 @@ class SafetyValidator:
         return step.sends
 
     def _remember(self, step: msg.TraceStep, before: SpecServer, log: SpecLog) -> None:
-        """Add the state `before` to the server's past if `step`, which ends with `log`, leaves it behind."""
+        """Remember the state `before` if it may be needed to explain a late message or a crash.
+
+        This is mainly the case when `step` changes the term or the role, or truncates the log. `log` is the log after
+        the step.
+        """
         if not self._remembers_past:
             return
         state = step.state
@@ -259,7 +263,10 @@ class SafetyValidator:
         return replace(step, state=replace(step.state, configuration=first))
 
     def _log_after(self, log: SpecLog, step: msg.TraceStep, content: Content) -> SpecLog:
-        """Return the reported log. A step that installs a snapshot need not contain its entries."""
+        """Return the server's log after `step`.
+
+        If the step installs a snapshot, the entries may come from `content`.
+        """
         change = step.log
         if change is None:
             if type(step.message) is msg.InstallSnapshot and isinstance(content, Append):
@@ -306,7 +313,7 @@ def without_id(message: msg.Message) -> msg.Message:
 def described(
     violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int, line: int
 ) -> Violation:
-    """Return a violation with its step, for the report. `line` is 0 if the step is not from a file."""
+    """Turn a StepViolation into a `Violation` for the report. `line` is 0 if the step is not from a file."""
     where = f"step {number:,}" + (f" (line {line:,})" if line else "")
     known = before.described() if before else {}
     return Violation(where, str(step), violation.action, violation.reason, known, reported(step))

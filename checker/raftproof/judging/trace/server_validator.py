@@ -1,7 +1,7 @@
-"""Judge a single server's steps during an exploration, where a state has many predecessors and successors.
+"""Judges the steps of one server in isolation, for model checking, where steps do not form a single trace.
 
-An action of the specification reads only its server and the received message. So do the properties about a single
-server, such as One Vote per Term. Properties that involve several servers are left to the caller.
+This works because an action of the specification reads only one server and the received message. The same is true of
+properties such as One Vote per Term. Properties that involve several servers are left to the caller.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -21,7 +21,7 @@ HARMLESS = frozenset(name for name, guard in GUARDS.items() if not guard.is_need
 
 
 class MonitorState(NamedTuple):
-    """All that the judge remembers of a server. `server` is None before its first start."""
+    """What the validator remembers about a server between steps. `server` is None until the server first starts."""
 
     server: SpecServer | None = None
     safety: SafetyMonitorState = SafetyMonitorState()
@@ -29,7 +29,7 @@ class MonitorState(NamedTuple):
 
 
 class ValidatedSteps(NamedTuple):
-    """The monitor state after some steps, and the content of each message that they have sent."""
+    """The result of judging some steps: the new monitor state, and what is known about each message they sent."""
 
     state: MonitorState
     contents: tuple[Content, ...]
@@ -38,8 +38,9 @@ class ValidatedSteps(NamedTuple):
 class ServerValidator(TraceValidator):
     """Judges the steps of single servers, in any order. Unsafe deviations are violations, unless they are allowed.
 
-    A server's past multiplies the monitor states, so it is kept only with `remembers_past`. Without it, a late message,
-    a resumed campaign and a truncation without entries are violations.
+    Remembering a server's earlier states would enlarge the state space, so it is done only if `remembers_past` is set.
+    Otherwise, behaviour that only an earlier state can explain is a violation: sending a message late, resuming a
+    campaign, or truncating the log without receiving entries.
     """
 
     def __init__(
@@ -61,7 +62,10 @@ class ServerValidator(TraceValidator):
         message: msg.Message | None,
         received: Content,
     ) -> ValidatedSteps:
-        """Judge consecutive steps of a server. `log` is its log before them, `received` the content of `message`.
+        """Judge consecutive steps of one server, starting from `state` and `log`.
+
+        `message` is the message that the server receives, if any. `received` is the `Content` that this method returned
+        when that message was sent.
 
         Raises StepViolation, MalformedStepError and InconclusiveError.
         """
@@ -98,7 +102,10 @@ class ServerValidator(TraceValidator):
 
 
 def without_old_facts(state: MonitorState, reported: msg.TraceState) -> MonitorState:
-    """Drop the facts of earlier terms and roles, which allow nothing any more. They would multiply the states."""
+    """Return `state` without the votes and acknowledgements of earlier terms and roles.
+
+    They no longer affect any check, and keeping them would make equivalent states look different to the model checker.
+    """
     server, safety, past = state
     assert server is not None
     term = server.current_term

@@ -9,9 +9,9 @@ from raftproof.judging.judgement import Details
 
 @dataclass(frozen=True)
 class TraceDetails(Details):
-    """The number of servers in a trace, and how often each action of the specification was taken.
+    """Statistics about a trace: the number of servers, and how often each action of the specification was taken.
 
-    With pending writes, each step is within the queue model or beyond it.
+    If the trace has pending disk writes, the last two fields count the steps that the proof does and does not cover.
     """
 
     servers: int
@@ -33,7 +33,7 @@ class TraceDetails(Details):
 
 @dataclass(frozen=True)
 class EtcdTraceDetails(Details):
-    """The number of servers in a trace of etcd's Raft, and that of its events of each kind."""
+    """Statistics about an etcd trace: the number of servers, and how often each kind of event occurred."""
 
     servers: int
     events: Mapping[str, int]
@@ -51,7 +51,7 @@ def beyond_queue_model_text(steps: int) -> str:
 
 
 def queue_model_rows(within: int, beyond: int) -> Iterator[tuple[str, str]]:
-    """Name the model or the properties that judged the steps with pending writes."""
+    """Yield report rows that say how many steps with pending writes the proof covers, and how many it does not."""
     if within or beyond:
         yield (
             "checked against the proved model of pending writes",

@@ -3,8 +3,8 @@
 Each step shows the whole state of one server after an event. So there is nothing to search for: the validator takes the
 actions of the specification that the step suggests, and compares their result with the reported state.
 
-A step can be wrong in two ways. If no actions explain it, it *deviates* from the specification; many safe libraries
-deviate, so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*:
+A step can be wrong in two ways. If no actions explain it, it deviates from the specification; many safe libraries
+deviate, so the judgement goes on from the reported state. If it violates a safety property, it is rejected:
 `SafetyValidator` checks only that.
 """
 
@@ -402,7 +402,10 @@ class TraceValidator(SafetyValidator):
         return content
 
     def _receive_unexpected(self, message: msg.Message) -> Content:
-        """Return the content of a message that the network cannot deliver."""
+        """Record a deviation for a message that should not have arrived, and return its likely content.
+
+        The message was either never sent, or was duplicated or reordered by a network that should not do so.
+        """
         self._actions.add_server(message.sender)
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)

@@ -24,7 +24,7 @@ def last_change_of_voters(server: SpecServer, index: int) -> int:
 
 
 def configurations_from(server: SpecServer, index: int) -> list[TraceConfiguration]:
-    """Return the configuration at an index of a server's log, and all later ones."""
+    """Return the configuration that is in effect at `index` in the server's log, followed by all later ones."""
     log = server.log
     first = log.change_at(log.last_change(index)) or server.first_configuration
     return [first, *(members for at, members in log.changes if at > index)]
@@ -47,15 +47,20 @@ def is_sole_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
 
 
 def may_commit_alone(name: str, server: SpecServer, when_appended: bool) -> bool:
-    """Return whether every later leader will have the whole log of a server.
+    """Return whether a server can safely commit its whole log without hearing from any other server.
 
-    This is Raft's commit requirement: a quorum, here the sole voter, has stored the last entry in the entry's own term.
+    It can if it is the only voter, and stored its last entry during that entry's own term. This is Raft's usual
+    condition for committing, with a quorum of one.
     """
     return not server.has_late_entry and is_sole_voter(name, server, when_appended)
 
 
 def may_lead_unelected(name: str, server: SpecServer, when_appended: bool) -> bool:
-    """Return whether a server is the sole voter, and no other server has led its term or can win it."""
+    """Return whether a server can safely lead its current term without an election.
+
+    It can if it is the only voter, has not voted for another server, and has not heard from another leader of this
+    term.
+    """
     term = server.current_term
     has_heard_leader = term > 0 and term in (server.leader_commit.term, server.acknowledged.term)
     is_vote_free = server.voted_for in (None, name) or server.is_vote_kept

@@ -11,7 +11,7 @@ DELIVERIES = ("apply", "restore")
 
 
 def since_start(run: RunEvidence) -> list[ServerStep]:
-    """Return the steps of the violating server from its last start, without the violation itself."""
+    """Return the steps that the violating server took between its last start and the violation."""
     history = run.history(run.violating_steps[-1].server)[:-1]
     return history[max(number for number, step in enumerate(history) if step.input == "start") :]
 
@@ -21,12 +21,15 @@ def applied_index(steps: Sequence[ServerStep]) -> int:
 
 
 def snapshot_requests(steps: Sequence[ServerStep], index: int) -> list[ServerStep]:
-    """Return the steps that handle an InstallSnapshot up to an index, or up to an unknown index."""
+    """Return the steps that may have received the snapshot that ends at `index`.
+
+    This includes InstallSnapshot requests whose index could not be decoded.
+    """
     return [step for step in steps if is_snapshot(step.message) and getattr(step.message, "index", index) == index]
 
 
 def undelivered_requests(steps: Sequence[ServerStep], index: int) -> list[ServerStep]:
-    """Return the `snapshot_requests` that cannot be matched with a delivery of that snapshot to the state machine.
+    """Return the steps that received the snapshot ending at `index`, but have not passed it to the state machine.
 
     A request whose snapshot was delivered in time is not to blame when the same snapshot is delivered again.
     """
@@ -132,7 +135,7 @@ def explain_snapshot_data(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def log_behind_snapshot(run: RunEvidence) -> Iterator[RunCause]:
-    """Blame a restart with a newer snapshot than the saved log expects."""
+    """Yield the last restart as the cause if the server had saved a snapshot without the matching log."""
     start = since_start(run)[0]
     if start.after.saved > start.after.offset:
         reason = (
@@ -143,7 +146,10 @@ def log_behind_snapshot(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def stale_install(run: RunEvidence, requests: Sequence[ServerStep], index: int) -> Iterator[RunCause]:
-    """Blame one of the requests for a snapshot up to an index, if the state machine was already beyond that index."""
+    """Yield a request as the cause if the server accepted its snapshot after applying later entries.
+
+    `index` is the last index of the snapshot that the `requests` carry.
+    """
     life = since_start(run)
     # A server that ignores a duplicate is right, so a request that has changed the state is the better suspect.
     for request in probably_accepted(requests)[-1:]:
@@ -153,7 +159,7 @@ def stale_install(run: RunEvidence, requests: Sequence[ServerStep], index: int) 
 
 
 def race(step: ServerStep, other: RunEvent) -> Iterator[RunCause]:
-    """Blame two sends to the state machine if different goroutines make them, and not both hold a lock."""
+    """Yield a race as the cause if two goroutines sent to the state machine, at least one without a lock."""
     event = step.event
     if event.sender and other.sender not in (0, event.sender) and not (event.ok and other.ok):
         what = f"{'entry' if other.kind == 'apply' else 'the snapshot up to entry'} {other.index}"
@@ -162,7 +168,10 @@ def race(step: ServerStep, other: RunEvent) -> Iterator[RunCause]:
 
 
 def dropped_snapshot(run: RunEvidence, server: int) -> Iterator[RunCause]:
-    """Blame the last change of the snapshot on a server's disk, if it has removed a snapshot that the log needs."""
+    """Yield a disk write as the cause if it removed a snapshot that the server's log still needs.
+
+    Only the last write that changed the saved snapshot is examined.
+    """
     for step in [step for step in run.history(server) if step.before.saved != step.after.saved][-1:]:
         if step.after.saved < min(step.before.saved, step.after.offset):
             reason = f"it saves its state without its snapshot up to entry {step.before.saved}, which is then lost"

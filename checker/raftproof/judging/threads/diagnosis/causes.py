@@ -30,7 +30,7 @@ DIAGNOSES: dict[str, list[Diagnosis]] = {
     properties.DOES_AS_REQUESTED.name: [commits.explain_index, commits.explain_command, relevant_deviations],
     properties.NO_DISRUPTIVE_ELECTION.name: [],
 }
-"""The most specific diagnosis comes first."""
+"""For each property, the diagnoses to try when it is violated, starting with the most specific."""
 
 
 def find_cause(run: RunEvidence) -> RunCause | None:

@@ -10,7 +10,7 @@ from raftproof.oracle import steps as trace
 
 
 def explain_index(run: RunEvidence) -> Iterator[RunCause]:
-    """Blame a leader that returns another index for a command than the one at which it has appended the command."""
+    """Yield a cause if a leader appended a command at one index, but told the client a different index."""
     for violating in run.violating_steps:
         event = violating.event
         for step in run.history(event.server) if event.kind == "promise" else ():
@@ -48,7 +48,11 @@ def explain_command(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def explain_commit(run: RunEvidence) -> Iterator[RunCause]:
-    """Find the step that first committed an applied entry, and check each acknowledgement that the step relied on."""
+    """Yield the reasons why an applied entry was not safely committed.
+
+    The diagnosis finds the step that first committed the entry, and checks each acknowledgement that the step relied
+    on.
+    """
     for violating in run.violating_steps:
         entry = violating.event
         commits = (
@@ -88,7 +92,10 @@ def check_quorum(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Itera
 
 
 def check_copies(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
-    """Count the logs that have contained an entry, for a library whose acknowledgements cannot be decoded."""
+    """Yield a cause if a committed entry never reached a majority of the logs, or was later lost from a log.
+
+    This is the fallback for libraries whose acknowledgements cannot be decoded.
+    """
     holders = {step.server: step for step in run.steps[::-1] if step.after.command_at(entry.index) == entry.command}
     if not run.is_readable:
         return
@@ -102,7 +109,7 @@ def check_copies(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Itera
 
 
 def is_undecoded(message: trace.Message | None) -> bool:
-    """Return whether a message is a request that may carry entries, but whose fields are unknown."""
+    """Return whether `message` could be an AppendEntries request whose fields we could not decode."""
     if not isinstance(message, trace.Other) or is_snapshot(message):
         return False
     return message.what != "reply" and "vote" not in message.what.lower()
@@ -117,7 +124,11 @@ def entry_text(entry: RunEvent) -> str:
 
 
 def broken_promise(run: RunEvidence, promise: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
-    """Blame a server that counts for the majority of an entry, but has not stored, kept or saved the entry."""
+    """Yield a cause if a server was counted towards an entry's majority, but does not have the entry safely.
+
+    The server may never have appended the entry, may have deleted it, or may not have saved it to disk. `promise` is
+    the step in which the server acknowledged or committed the entry.
+    """
     text = entry_text(entry)
     if run.is_readable and promise.after.command_at(entry.index) != entry.command:
         yield RunCause(promise, "acknowledge-unmatched-entries", f"it reports success, but its log lacks {text}")

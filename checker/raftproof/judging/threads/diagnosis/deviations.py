@@ -32,14 +32,14 @@ EXPLANATIONS = {
     "Restart.vote": "the restart changes its vote",
     "Restart.log": "the restart changes its log",
 }
-"""The common guards, in words that need no knowledge of the specification."""
+"""Plain explanations of the most commonly broken guards, for readers who do not know the specification."""
 
 ABOUT_ELECTIONS = ("lead-without-a-quorum", "lead-without-candidacy", "no-up-to-date-check", "show-another-log")
 ABOUT_REQUESTS = ("append-entries-from-anyone", "send-other-entries", "send-another-previous-term")
 
 
 def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
-    """Yield the unsafe deviations on which the violation can depend, the earliest first."""
+    """Yield the unsafe deviations that may have caused the violation, starting with the earliest."""
     layer = LAYER_OF_PROPERTY.get(run.violation.symptom.requirement, ProofLayer.COMMITS)
     event = run.events[run.violation.position]
     won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
@@ -68,7 +68,10 @@ def changes_entry(step: ServerStep, index: int) -> bool:
 
 
 def concerns_entry(step: ServerStep, guard: str, index: int) -> bool:
-    """Return whether the faulty part of a step commits, changes or acknowledges the entry at an index."""
+    """Return whether breaking `guard` in this step can affect the entry at `index`.
+
+    It can if the step commits, changes or acknowledges that entry.
+    """
     before, after = step.before, step.after
     if "vote" in guard.lower():
         return False  # a forgotten vote does harm only through two leaders, which would have ended the run
@@ -80,7 +83,10 @@ def concerns_entry(step: ServerStep, guard: str, index: int) -> bool:
 
 
 def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]]:
-    """Yield the deviations from guards that the proof needs, up to the first state that violates a property."""
+    """Check the run against the specification, and yield each unsafe deviation with its step.
+
+    The check stops at the first violated property, or at the first step that we cannot interpret.
+    """
     names = tuple(map(server_name, range(run.servers)))
     validator = TraceValidator(trace.TraceHeader(trace.FORMAT, names))
     for name in names:
@@ -105,7 +111,10 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
 
 
 def without_other_messages(step: ServerStep) -> trace.TraceStep:
-    """Return a step without the messages on which safety does not depend. Their terms still count."""
+    """Convert a step for the trace validator, omitting pre-votes and messages of unknown types.
+
+    Safety does not depend on these messages. If one of them changed the server's term, the step still shows the change.
+    """
 
     def matters(message: trace.Message) -> bool:
         return not isinstance(message, (trace.Other, trace.PreVote, trace.PreVoteResponse))

@@ -9,7 +9,10 @@ from raftproof.oracle import steps as trace
 
 
 def votes_in(run: RunEvidence, server: int, term: int) -> dict[str, ServerStep]:
-    """Return the step of a server's first vote for each candidate, including the server itself."""
+    """Map each candidate that `server` voted for in `term` to the step that first gave this vote.
+
+    Starting an election counts as a vote for the server itself.
+    """
     votes: dict[str, ServerStep] = {}
     for step in run.history(server):
         if step.input == "timeout" and step.after.term == term:
@@ -42,7 +45,7 @@ def explain_leaders(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def explain_votes(run: RunEvidence) -> Iterator[RunCause]:
-    """Blame the step in which a server that votes twice forgets its first vote."""
+    """Explain a double vote, by yielding the step in which the server forgot its first vote."""
     last = run.violating_steps[-1].event
     is_vote = last.kind == "vote"
     rivals = [server_name(violating.event.peer if is_vote else violating.server) for violating in run.violating_steps]

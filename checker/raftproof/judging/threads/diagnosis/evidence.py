@@ -11,7 +11,10 @@ from raftproof.judging.threads.server_steps import ServerStep
 
 
 class RunCause(NamedTuple):
-    """A faulty step. `name` is that of the specification's guard, if the specification has a guard for the fault."""
+    """The step that caused a violation, with a name and an explanation for the mistake.
+
+    If the step breaks a guard of the specification, `name` is the name of that guard.
+    """
 
     step: ServerStep
     name: str
@@ -24,7 +27,11 @@ class RunCause(NamedTuple):
 
 @dataclass(frozen=True)
 class RunEvidence:
-    """A detailed run with a violation. The `steps` end at the violation, whereas the `events` may go on."""
+    """Everything that a diagnosis knows about a failing run.
+
+    `steps` ends at the violation, whereas `events` covers the whole run. `is_readable` says whether the servers'
+    internal states could be read.
+    """
 
     violation: RunViolation
     events: Sequence[RunEvent]
@@ -34,11 +41,11 @@ class RunEvidence:
 
     @property
     def violating_steps(self) -> list[ServerStep]:
-        """The steps that show the violation; the last one completes it."""
+        """The steps that together violate the property, in order, such as the elections of two rival leaders."""
         return [step for step in self.steps if step.position in self.violation.positions and not step.input]
 
     def history(self, server: int, first: int = 0, last: int | None = None) -> list[ServerStep]:
-        """Return the steps of a server between two positions, both included."""
+        """Return the steps of `server` from event number `first` to `last`, or by default to the violation."""
         positions = range(first, (self.violation.position if last is None else last) + 1)
         return [step for step in self.steps if step.server == server and step.position in positions]
 

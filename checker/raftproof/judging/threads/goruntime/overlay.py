@@ -24,7 +24,10 @@ class BuildError(RaftproofError):
 
 
 class Overlay:
-    """The files that the `go` command sees in place of those on the disk. Raises ToolchainError."""
+    """A set of replacement files, which lets us build with patched Go sources without changing the disk.
+
+    A new overlay contains the deterministic runtime. Creating one raises ToolchainError if a patch does not apply.
+    """
 
     def __init__(self, toolchain: Toolchain) -> None:
         self._root = usable_root(toolchain)
@@ -39,11 +42,14 @@ class Overlay:
         self.add_package(SOURCES / "deterministic")
 
     def replace(self, path: Path, text: str | None) -> None:
-        """Replace or add a file. None hides it."""
+        """Make the `go` command see `text` as the content of `path`. If `text` is None, hide the file."""
         self._texts[path] = text
 
     def add_package(self, directory: Path) -> None:
-        """Let programs import a directory as "raftproof/NAME". It joins the standard library, so no go.mod changes."""
+        """Make the Go package in `directory` importable as "raftproof/NAME".
+
+        The package is added to the standard library, so the user's go.mod need not change.
+        """
         for source in directory.glob("*.go"):
             self.replace(
                 self._root / "src/raftproof" / directory.name / source.name, source.read_text(encoding="utf-8")
@@ -81,7 +87,11 @@ class Overlay:
 
 
 def usable_root(toolchain: Toolchain) -> Path:
-    """Return a path of GOROOT outside the module cache. GOTOOLCHAIN downloads there, and Go allows no overlay there."""
+    """Return a path to GOROOT under which Go accepts overlays.
+
+    Go forbids overlays in its module cache, which is where GOTOOLCHAIN puts downloaded releases. For such a release,
+    the result is a symbolic link from our own cache.
+    """
     if not toolchain.root.name.startswith("toolchain@"):
         return toolchain.root
     link = cache_home() / "go" / hashlib.sha256(bytes(toolchain.root)).hexdigest()[:16]

@@ -18,7 +18,10 @@ class Patch(NamedTuple):
 
 
 def at_start(file: str, function: str, statement: str) -> Patch:
-    """Return a patch that begins a function with a statement. `function` is the text between `func` and `(`."""
+    """Return a patch that inserts `statement` at the start of a Go function.
+
+    `function` is the function's name, preceded by the receiver if it is a method.
+    """
     return Patch(file, rf"(?m)^func {re.escape(function)}\(.*\{{$", rf"\g<0> {statement};")
 
 

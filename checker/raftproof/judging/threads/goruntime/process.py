@@ -18,10 +18,16 @@ SETTINGS = {
     "GOTRACEBACK": "single",
     "TZ": "UTC",
 }
-"""Virtual time needs the timer channels of Go 1.23. `rand.Seed` has no effect: programs call it with the time."""
+"""The environment variables that a deterministic run needs.
+
+Virtual time needs the timer channels of Go 1.23. `rand.Seed` is disabled, because programs call it with the time.
+"""
 
 MAX_WAIT_S = 600
-"""Only for a program that waits for the real world. The runtime limits its CPU time, memory and output."""
+"""The wall-clock limit for a run, which catches programs that block on real I/O.
+
+The runtime itself limits CPU time, memory and output.
+"""
 
 SIGNS_OF_A_LIMIT = {
     b"SIGXCPU: cpu limit exceeded": "the run exceeds its CPU time, perhaps in a loop that never waits",
@@ -32,7 +38,10 @@ SIGNS_OF_A_LIMIT = {
 
 
 class ProcessResult(NamedTuple):
-    """The standard output and error of a run, in their order. `limit` says which limit has ended it, if any."""
+    """The result of running a program.
+
+    `output` interleaves stdout and stderr. `limit` describes the limit that stopped the program, or is empty.
+    """
 
     output: bytes
     exit_code: int
@@ -42,7 +51,10 @@ class ProcessResult(NamedTuple):
 def run_program(
     command: Sequence[str], input: bytes = b"", variables: Mapping[str, str] | None = None, folders: Iterable[str] = ()
 ) -> ProcessResult:
-    """Run a program in a new directory, which gets the files that it writes. That has only the empty `folders`."""
+    """Run a program in a temporary directory, so that the files it writes affect nothing else.
+
+    `folders` names empty subdirectories to create there, and `variables` adds environment variables.
+    """
     with tempfile.TemporaryDirectory(prefix="raftproof-run-") as directory, tempfile.TemporaryFile() as output:
         working_directory = Path(directory, "src")  # some programs find their files from this name
         for folder in ("", *folders):
@@ -68,7 +80,10 @@ def run_program(
 
 
 def exit_code_of(process: subprocess.Popen[bytes], input: bytes, directory: str) -> int | None:
-    """Wait for a process; return None if that takes too long. It ends with its caller, also with a cancelled worker."""
+    """Send `input` to a process and return its exit code, or None if it does not exit in time.
+
+    The process is always killed afterwards, even if the calling worker is cancelled.
+    """
 
     def abandon() -> None:
         process.kill()

@@ -12,7 +12,10 @@ from raftproof.common.errors import RaftproofError
 from raftproof.common.wording import listed
 
 TESTED_RELEASES = ("go1.26.8", "go1.27.3")
-"""Other patch releases of the same minor releases are accepted, too: the build verifies each patch."""
+"""The Go releases that we have tested.
+
+Other patch releases of the same minor versions are also accepted, because the build checks that our changes apply.
+"""
 
 ADVICE = f"run `export GOTOOLCHAIN={TESTED_RELEASES[0]}`; then Go 1.21 or newer downloads that release by itself"
 
@@ -34,7 +37,10 @@ def minor_release(release: str) -> str:
 
 
 def find_toolchain() -> Toolchain:
-    """Return the Go that the command `go` selects outside any module, so GOTOOLCHAIN counts. Raises ToolchainError."""
+    """Return the Go toolchain that the `go` command selects, respecting GOTOOLCHAIN but ignoring any go.mod.
+
+    Raises ToolchainError if Go is missing or its release is not supported.
+    """
     if os.name != "posix":
         raise ToolchainError("the deterministic runtime needs Linux or macOS: on Windows, use WSL")
     supported = [minor_release(release) for release in TESTED_RELEASES]

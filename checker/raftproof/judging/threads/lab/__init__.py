@@ -1,8 +1,8 @@
-"""Judges an unchanged solution of the Raft lab of MIT 6.824 / 6.5840, from 2018 to 2026.
+"""Judges an unchanged solution of the Raft lab of MIT 6.824 / 6.5840, from 2018 to 2026. Read `api` first.
 
 - `api`: `judge_lab` and `replay_lab`.
-- `folder`: builds the solution for `raftproof.judging.threads`, with go/lab in place of an adapter.
-- `course`: runs the course's own tests.
+- `solution`: finds the solution, and builds it for `raftproof.judging.threads` with go/lab in place of an adapter.
+- `course_tests`: runs the course's own tests.
 """
 
 from raftproof.judging.threads.lab.api import judge_lab, replay_lab

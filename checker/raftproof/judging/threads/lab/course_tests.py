@@ -37,10 +37,10 @@ from raftproof.judging.threads.schedules import SECOND
 from raftproof.judging.threads.suite import NOT_REPEATED
 
 BUDGET = 100_000_000
-"""In points of the deterministic runtime."""
+"""The default amount of testing, as a number of scheduling points (lock, channel and sleep operations)."""
 
 MIN_BATCH_RUNS = 24
-"""The least number of runs in a round."""
+"""The minimum number of runs that are handed to the workers between two checks of the budget."""
 
 COURSE_FILES = ("test_test.go", "raft_test.go")
 
@@ -65,7 +65,7 @@ LAST_LINE = re.compile(rb'\x1e(\{"outcome".*)\n')
 
 
 class LastLine(msgspec.Struct):
-    """The end of a run, as go/lab/course.go prints it."""
+    """The summary that go/lab/course.go prints as the last line of a run."""
 
     outcome: Literal["passes", "fails", "hangs", "limit"]
     time: int
@@ -73,7 +73,10 @@ class LastLine(msgspec.Struct):
 
 
 class CourseRun(NamedTuple):
-    """A test with a seed. `message` is why it has failed, and `open_condition` why it decides nothing, or ""."""
+    """The result of running one of the course's tests with one seed.
+
+    If the test failed, `message` says why. A run can also be inconclusive, for example because it reached a limit.
+    """
 
     test: str
     seed: int
@@ -86,7 +89,10 @@ class CourseRun(NamedTuple):
 
 @dataclass(frozen=True)
 class CourseFailure:
-    """The seeds with which a test fails with the same message, apart from its numbers. Each was repeated."""
+    """One way in which a test fails, with all seeds that reproduce the failure.
+
+    Failures whose messages differ only in their numbers count as the same failure.
+    """
 
     test: str
     message: str
@@ -211,7 +217,7 @@ def build_tests(lab: LabFolder, names: Sequence[str], directory: Path) -> Progra
 
 
 def replace_processes(overlay: Overlay, tester: Path) -> None:
-    """Let the tester of 2026 start its servers within its own process."""
+    """Patch the course's 2026 tester so that it runs all servers in one process, where we control the time."""
     overlay.add_package(SOURCES / "processes")
     for file in tester.rglob("*.go"):
         text, count = re.subn(r'(?m)^\t"(?:os/)?(exec|net)"(?=\r?$)', r'\t\1 "raftproof/processes"', source_of(file))
@@ -240,7 +246,10 @@ def run_once(program: Program, test: str, seed: int) -> CourseRun:
 
 
 def repeated_run(program: Program, case: tuple[str, int], keeps_output: bool = False) -> CourseRun:
-    """Run a test with a seed. A failure counts only if a second run has it at the same virtual time."""
+    """Run a test with a seed, and repeat a failing run to confirm that it is reproducible.
+
+    The result is inconclusive unless the second run fails in the same way at the same virtual time.
+    """
     run = run_once(program, *case)
     if run.message:
         again = run_once(program, *case)
@@ -251,7 +260,10 @@ def repeated_run(program: Program, case: tuple[str, int], keeps_output: bool = F
 
 @dataclass
 class CourseSuite:
-    """Runs all tests with one seed after the other: `seeds` of them, or until `max_work` is spent."""
+    """Runs the selected tests with successive seeds.
+
+    `seeds` is the number of seeds to try. If it is None, the suite continues until the budget `max_work` is spent.
+    """
 
     program: Program
     names: Sequence[str]
@@ -262,7 +274,7 @@ class CourseSuite:
     results: list[CourseRun] = field(default_factory=list)
 
     def run(self, tasks: Tasks, seed: int, progress: Progress) -> str:
-        """Return the reason for an early end, or ""."""
+        """Run the tests, starting with `seed`. Return why the suite stopped early, or "" if it finished."""
         end = 2**63 if self.seeds is None else seed + self.seeds
         try:
             while self._done() < 1:

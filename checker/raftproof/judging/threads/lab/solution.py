@@ -1,4 +1,7 @@
-"""Recognizes the folder of a solution, and builds it. An overlay adds a generated test, and one line to labrpc."""
+"""Finds a solution of the lab in a folder, and builds it.
+
+The build adds a generated test and redirects labrpc to the simulation, without changing any file on disk.
+"""
 
 import json
 import re
@@ -20,7 +23,7 @@ CALL = re.compile(r"func \((\w+) \*ClientEnd\) Call\((\w+) string, (\w+) \S+, (\
 COMMENTS = re.compile(r"(?ms)^\s*//.*?$|^\s*/\*.*?\*/")
 
 TESTERS = ("config.go", "server.go")
-"""The course's file that calls a solution: until 2024, and since."""
+"""The course's files that call into a solution: config.go until 2024, and server.go in later years."""
 
 USUAL_PLACES = ("", "raft1", "raft", "src/raft1", "src/raft")
 
@@ -61,7 +64,7 @@ def go_sources(folder: Path) -> dict[str, str]:
 
 @dataclass(frozen=True)
 class LabFolder:
-    """The folder with `func Make`.
+    """The folder that contains a solution of the lab, which we recognize by its `func Make`.
 
     Attributes:
         sources: Its Go files without their comments, by name.
@@ -74,7 +77,7 @@ class LabFolder:
     labrpc: str
 
     def go(self, overlay: Overlay, command: str, *arguments: str) -> str:
-        """Run a command of Go in the folder. Raises BuildError."""
+        """Run a `go` subcommand in the solution's folder, and return its output. Raises BuildError."""
         environment = {"GO111MODULE": "on"}
         if self.labrpc.startswith("."):  # 2020; Go allows relative imports only outside GOPATH
             environment = {"GO111MODULE": "off", "GOPATH": "/nonexistent"}
@@ -85,7 +88,10 @@ class LabFolder:
         return overlay.go(self.path, command, *arguments, environment=environment)
 
     def build(self, overlay: Overlay, entry: str, directory: Path) -> tuple[str, ...]:
-        """Compile the package with a test that is named TestRaftproof. Return the command that runs it."""
+        """Compile the solution into `directory`, and return the command that runs it.
+
+        `entry` is the source of an extra test file, which must define the entry point TestRaftproof.
+        """
         overlay.replace(self.path / ENTRY_FILE, entry)
         program = directory / "lab"
         self.go(overlay, "test", "-c", "-vet=off", "-ldflags=-w", "-o", str(program))
@@ -170,7 +176,7 @@ def build_lab(folder: Path, directory: Path, fields: Mapping[str, str] | None = 
 
 
 def intercept_calls(overlay: Overlay, network: Path) -> None:
-    """Let labrpc's Call go to the simulation. Raises UsageError."""
+    """Patch labrpc so that all RPCs go through the simulated network. Raises UsageError if that fails."""
     for file in network.glob("*.go"):
         text, count = CALL.subn(r"\g<0> if true { return Intercept(\1, \2, \3, \4) };", source_of(file))
         if count:

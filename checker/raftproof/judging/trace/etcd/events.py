@@ -12,7 +12,7 @@ from raftproof.oracle.server import SpecServer
 from raftproof.oracle.steps import Number, TraceConfiguration
 
 NO_VOTE = "0"
-"""The value of `vote` without a vote."""
+"""The value of the field `vote` when a server has not voted."""
 
 FOLLOWER = "StateFollower"
 PRE_CANDIDATE = "StatePreCandidate"
@@ -37,7 +37,7 @@ class HardState(msgspec.Struct, frozen=True):
 
 
 class EtcdMessage(msgspec.Struct, frozen=True, rename={"source": "from", "log_term": "logTerm", "hint": "rejectHint"}):
-    """A message. `entries` is their number; in MsgSnap, the index of the snapshot."""
+    """A message in an etcd trace. `entries` is the number of entries, or for MsgSnap the snapshot's index."""
 
     type: str
     term: Number
@@ -66,7 +66,7 @@ class SingleChange(msgspec.Struct, frozen=True):
 
 
 class Changes(msgspec.Struct, frozen=True):
-    """A proposed membership change, or the voters after an applied one."""
+    """The membership data of an event: the proposed `changes`, or the resulting voters in `newconf`."""
 
     changes: tuple[SingleChange, ...] = ()
     newconf: tuple[str, ...] = ()
@@ -116,7 +116,10 @@ class EtcdEvent(msgspec.Struct, frozen=True):
         return TraceConfiguration(frozenset(voters), frozenset(outgoing))
 
     def mismatch(self, server: SpecServer) -> Mismatch | None:
-        """Return the first value of a server that differs from the reported one; the configuration comes last."""
+        """Compare this event with the expected state `server`, and return the first difference, or None.
+
+        The configuration is compared last, so a difference in it means that everything else matches.
+        """
         state = self.state
         members = server.configuration
         known = (server.current_term, server.role, server.voted_for or NO_VOTE, server.log.last, server.commit_index)
@@ -141,7 +144,7 @@ class EtcdEvent(msgspec.Struct, frozen=True):
 
 
 class EtcdLogLine(msgspec.Struct, frozen=True):
-    """A line of the trace; its other keys belong to the logger."""
+    """One line of an etcd trace. Any other JSON keys come from the logger, and are ignored."""
 
     event: EtcdEvent
     tag: str = "trace"
@@ -159,7 +162,7 @@ DECODER = msgspec.json.Decoder(EtcdLogLine)
 
 
 def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
-    """Return an event. `names` has the known ones. Raises FormatError for an invalid line."""
+    """Parse one line of the trace. Raises FormatError if it is invalid, or if its event is not in `names`."""
     try:
         line = DECODER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:

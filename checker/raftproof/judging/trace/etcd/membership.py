@@ -25,7 +25,7 @@ from raftspec import properties
 
 
 def results_in(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
-    """Return whether ApplyConfChange may have this result, directly or by joint consensus.
+    """Return whether ApplyConfChange can turn the configuration `before` into `after` by applying `changes`.
 
     Any of the changes may be cancelled. An entry without recorded changes ends joint consensus, or updates a node.
     """
@@ -37,30 +37,36 @@ def results_in(changes: tuple[SingleChange, ...], before: TraceConfiguration, af
 
 
 def leads_to(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
-    """Return whether an entry may have this result, including its rejection by the application."""
+    """Return whether `changes` can turn `before` into `after`, given that the application may also reject them."""
     return before == after or results_in(changes, before, after)
 
 
 def with_voters(voters: frozenset[str], before: TraceConfiguration) -> list[TraceConfiguration]:
-    """Return the possible results of a change: its event does not show whether the old voters stay as outgoing ones."""
+    """Return the configurations that may follow `before` when an event reports `voters` as the new voters.
+
+    There can be two, because the event does not show whether the cluster has entered joint consensus.
+    """
     return list(dict.fromkeys([TraceConfiguration(voters), TraceConfiguration(voters, before.voters)]))
 
 
 class Configurations:
-    """The configurations that the servers have shown. Methods raise StepViolation if one contradicts them."""
+    """Learns the result of each membership change from the trace, and checks that all servers agree on it.
+
+    Methods raise StepViolation if a server disagrees.
+    """
 
     def __init__(self) -> None:
         self._first_members: list[str] = []
         """The members that the bootstrap adds, in order."""
         self._in_force: dict[int, TraceConfiguration] = {}
-        """The members after the change at each index; at 0, the initial members."""
+        """Maps the index of each membership change to the resulting members. Index 0 holds the initial members."""
         self.rejected: set[int] = set()
-        """The changes that a leader had not applied when it appended the next one."""
+        """The indexes of the changes that the application presumably rejected, because a leader skipped them."""
         self.batch_ends: dict[TermIndex, int] = {}
-        """For a change that was appended together with other entries, the last index at which it may really be."""
+        """For each change that was appended in a batch, the batch's last index. The change may be anywhere in it."""
 
     def apply(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Put a configuration in force: the event shows the state before, and the voters after.
+        """Handle an ApplyConfChange event, and return the server's possible states with the new members.
 
         etcd records this event whenever it sets the members: at the start, for a snapshot, and for a committed change.
         """
@@ -98,7 +104,10 @@ class Configurations:
         return self._in_force.get(0, TraceConfiguration()).voters
 
     def skip_changes(self, sequence: ActionSequence, *, rejectable_until: int = 0) -> None:
-        """Pass the committed changes that have no effect; up to `rejectable_until`, also one of unknown result."""
+        """Apply the committed changes that leave the members as they are, since these may have no event.
+
+        A change with an unknown result is assumed to have been rejected if its index is at most `rejectable_until`.
+        """
         members = sequence.now.configuration
         while 0 < (index := sequence.next_change()) <= sequence.now.commit_index:
             known = self._known_results(index)
@@ -109,7 +118,10 @@ class Configurations:
             sequence.apply_change(index, members)
 
     def note_in_force(self, alternatives: list[Alternative]) -> None:
-        """Record the result of a server's latest change once all alternatives agree. All servers must have the same."""
+        """Remember the result of a server's latest membership change, and check it against the other servers.
+
+        Nothing is recorded while the server's possible states still disagree about the result.
+        """
         server = alternatives[0].server
         result = (server.applied, server.configuration)
         if server.applied > self.bootstrap_length and all(
@@ -119,7 +131,10 @@ class Configurations:
             self._in_force[server.applied] = server.configuration
 
     def with_snapshot_members(self, server: SpecServer, members: TraceConfiguration) -> SpecServer:
-        """Return a server that uses the members of its snapshot, which must be those at its commit index."""
+        """Return `server` with `members`, which come from its snapshot, as its configuration.
+
+        Raises StepViolation unless these were the members at the server's commit index.
+        """
         index = server.log.last_change(server.commit_index)
         if members in self._before_batch(server, index):
             index = server.log.last_change(index - 1)
@@ -134,7 +149,11 @@ class Configurations:
         return replace(server, configuration=members, applied=index, configurations=past)
 
     def _known_results(self, index: int) -> list[TraceConfiguration]:
-        """Return the members after a change, if they are known. Only servers that replay the bootstrap see it grow."""
+        """Return the known results of the membership change at `index`, or an empty list.
+
+        A bootstrap entry has two results. A new server has all initial members at once, whereas a server that replays
+        the log adds them one by one.
+        """
         if 0 < index < self.bootstrap_length:
             return [TraceConfiguration(frozenset(self._first_members[:end])) for end in (None, index)]
         return [self._in_force[index]] if index in self._in_force else []
@@ -143,7 +162,11 @@ class Configurations:
         return self._known_results(log.last_change(index - 1))
 
     def _before_batch(self, server: SpecServer, index: int) -> list[TraceConfiguration]:
-        """Return the members before a change if its real position may be beyond the commit index."""
+        """Return the members before the change at `index` if that change may still be uncommitted, or else [].
+
+        This can happen when a batch is only partly committed, because the trace does not show where in the batch the
+        change is.
+        """
         end = self.batch_ends.get(TermIndex(server.log.term_at(index), index), 0)
         return self._before(server.log, index) if server.commit_index < end else []
 
@@ -154,7 +177,10 @@ class Configurations:
             raise violation(properties.STATE_MACHINE_SAFETY, reason)
 
     def _apply_next(self, sequence: ActionSequence, members: TraceConfiguration) -> None:
-        """Apply the first change that may have this result. The changes before it must have no effect."""
+        """Apply changes from the log until one of them results in `members`.
+
+        Raises StepViolation if there is no such change, or if reaching it would skip a change that has an effect.
+        """
         before = sequence.now.configuration
         skipped = sequence.now.applied
         if skipped in self.rejected and sequence.next_change() > sequence.now.commit_index and members != before:
@@ -175,7 +201,7 @@ class Configurations:
         raise StepViolation("Apply", f"no change in its log leads to {members}")
 
     def _restore_snapshot(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Return the alternatives after the installation of a pending snapshot, if there is such a snapshot."""
+        """Return the server's possible states after it installs a received snapshot, or [] if it installs none."""
         old, pending, _ = node.alternatives[0]
         if not pending or pending.message.type != "MsgSnap" or event.state.commit == old.commit_index:
             return []
@@ -198,7 +224,10 @@ class Configurations:
         )
 
     def _start_with(self, event: EtcdEvent, node: EtcdServer, members: TraceConfiguration) -> list[Alternative]:
-        """Give a new server the members on its empty disk: none if it will be bootstrapped, or joins."""
+        """Set the initial members of a new server, and return its possible states.
+
+        `members` is empty if the server will be bootstrapped, or will join an existing cluster.
+        """
         found = node.after(event)
         if members.voters:
             self._require_first(members)
@@ -206,13 +235,16 @@ class Configurations:
         return [one._replace(server=replace(one.server, configuration=members, configurations=past)) for one in found]
 
     def _require_first(self, members: TraceConfiguration) -> None:
-        """Raise StepViolation if other servers began with other members."""
+        """Record the initial members. Raises StepViolation if another server started with different members."""
         known = self._in_force.setdefault(0, members)
         if known != members:
             raise StepViolation("Bootstrap", f"its initial members are {members}, but others began with {known}")
 
     def _bootstrap_member(self, event: EtcdEvent, node: EtcdServer) -> Alternative:
-        """Bootstrap a server with a log that adds its initial members: one committed entry for each, in term 1."""
+        """Handle a bootstrap event, which adds one initial member, and return the server's new state.
+
+        etcd bootstraps a server by writing one committed entry of term 1 for each initial member.
+        """
         added = bootstrapped_member(event, node)
         count = event.log
         position = len(node.bootstrapped)

@@ -10,7 +10,7 @@ from raftproof.oracle.sequence import ActionSequence
 
 
 def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:
-    """Send a request; return its entries if it has any."""
+    """Take the action that sends a request. Return the request as an `Append`, or None for a vote request."""
     log = sequence.now.log
     term = message.term
     index = message.index
@@ -35,7 +35,10 @@ def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | Non
 
 
 def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage | None) -> PendingMessage | None:
-    """Send a response; return the received message if it is still pending then."""
+    """Take the actions that send `message` in response to the received request `pending`.
+
+    Return `pending` if the request may still be handled later, or None if this response finishes it.
+    """
     if message.type == "MsgVoteResp" and message.to == sequence.n:
         if message.reject or sequence.now.voted_for != sequence.n or not sequence.now.candidate:
             raise StepViolation("Timeout", "it votes for itself but is not a candidate with that vote")
@@ -54,7 +57,10 @@ def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMess
 
 
 def acknowledge(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage) -> PendingMessage | None:
-    """Send MsgAppResp, which accepts or rejects the pending entries; return the message if it is still pending."""
+    """Take the actions behind a MsgAppResp, which accepts or rejects the entries in the request `pending`.
+
+    Return `pending` if the request may still be handled later, or None if this response finishes it.
+    """
     if pending.append is None or (not message.reject and message.index == 0):
         return pending
     append = pending.contents(sequence.now.log)
@@ -75,7 +81,7 @@ ANSWERED_BY = {
     "MsgAppResp": ("MsgApp", "MsgHeartbeat", "MsgSnap"),
     "MsgHeartbeatResp": ("MsgHeartbeat",),
 }
-"""The requests of each type of response."""
+"""Maps each type of response to the types of requests that it can answer."""
 
 
 class MessageType(NamedTuple):
@@ -97,9 +103,10 @@ MESSAGE_TYPES = {
 
 
 def require_fields(message: EtcdMessage, commit: int) -> None:
-    """Raise StepViolation if an unused field has a value. An acknowledgement may have the sender's commit index.
+    """Raise StepViolation if a message sets a field that its type does not use.
 
-    A rejection may tell the leader where to continue.
+    As exceptions, a MsgAppResp may carry the sender's commit index, and a rejection may tell the leader where to
+    continue.
     """
     action, used = MESSAGE_TYPES[message.type]
     if message.reject:

@@ -1,10 +1,10 @@
-"""A server in a trace of etcd's raft, with all states that it may be in.
+"""Tracks all states that a server in an etcd trace may be in.
 
-Two things are not in the trace, so every possibility is kept until a later event excludes it:
+The trace omits two things, so every possibility is kept until a later event excludes it:
 
-- When a received message is handled. So the server may be in one of several states, its *alternatives*.
-- When the disk is written. So after a crash, the server may restart from any of its recent states, its *versions*. A
-  version is known to be durable once another server has received a vote or an acknowledgement that depends on it.
+- When a received message is handled. The server may therefore be in one of several states, its *alternatives*.
+- When the disk is written. After a crash, the server may therefore restart from any of its recent states. A state is
+  known to be durable once another server has received a vote or an acknowledgement that depends on it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -26,20 +26,23 @@ from raftproof.oracle.server import SpecServer, TermIndex
 T = TypeVar("T")
 
 MAX_ALTERNATIVES = 64
-"""With more possible states of a server, the answer is inconclusive."""
+"""The maximum number of possible states to track for a server. Beyond it, the verdict is inconclusive."""
 
 MAX_VERSIONS = 10_000
-"""With more versions, the older half is forgotten."""
+"""The maximum number of possible disk contents to track for a server. Beyond it, the older half is forgotten."""
 
 
 class PendingMessage(NamedTuple):
-    """A received message that may still be handled, and its entries if it has any."""
+    """A message that a server has received, but may not have handled yet. `append` holds its entries, if any."""
 
     message: EtcdMessage
     append: Append | None
 
     def handle(self, sequence: ActionSequence) -> bool:
-        """Handle a message of the current term; return whether it can change anything. Raises StepViolation."""
+        """Take the action that handles this message, and return False if there is no such action.
+
+        The message must be from the current term. Raises StepViolation if the action is not allowed.
+        """
         if self.message.type == "MsgVote":
             self.vote(sequence)
         elif self.append is None or sequence.now.leader:
@@ -52,13 +55,13 @@ class PendingMessage(NamedTuple):
         sequence.vote(self.message.source, self.message.term, self.message.index, self.message.log_term)
 
     def contents(self, log: SpecLog) -> Append:
-        """Return the entries; for a snapshot, only those that the log does not have."""
+        """Return the entries that this message carries. For a snapshot, omit the entries that `log` already has."""
         assert self.append is not None
         return self.append.without_known_entries(log) if self.message.type == "MsgSnap" else self.append
 
 
 class LostEvents(NamedTuple):
-    """The events of a server whose effects a crash has undone: those with the numbers `after` + 1 to `until`."""
+    """The range of a server's events that a crash has undone, from number `after + 1` to `until`."""
 
     after: int
     until: int
@@ -70,7 +73,7 @@ class Alternative(NamedTuple):
     server: SpecServer
     pending: PendingMessage | None = None
     lost: tuple[LostEvents, ...] = ()
-    """One item for each crash. No message that confirms the state after a lost event may ever arrive."""
+    """The events that each crash has undone. A vote or acknowledgement sent by such an event must never arrive."""
 
     def has_lost(self, number: int) -> bool:
         """Return whether a crash has undone the event with this number."""
@@ -78,25 +81,28 @@ class Alternative(NamedTuple):
 
 
 class DiskVersion(NamedTuple):
-    """A possible content of the disk: the alternatives from an event on, up to the next change of durable state."""
+    """One version of a server's term, vote and log, which its disk may hold after a crash.
+
+    `number` is the event that created this version, and `alternatives` are the server's possible states in it.
+    """
 
     number: int
     alternatives: tuple[Alternative, ...]
 
 
 class StartPhase(Enum):
-    """How far a server has come since its start. The first events only show how it loads its state."""
+    """The stages of a server's startup, during which its events show only partly loaded state."""
 
     NEW = auto()
-    """It has started with an empty disk, and has not become a follower yet."""
+    """The server has started with an empty disk, and has not become a follower yet."""
     FRESH = auto()
-    """It is a follower with an empty log. Its next event shows whether it is bootstrapped."""
+    """The server is a follower with an empty log. Its next event shows whether it is being bootstrapped."""
     BOOTSTRAP = auto()
-    """It gets its initial members, one in each event."""
+    """The server is adding its initial members, one per event."""
     FROM_SNAPSHOT = auto()
-    """It has started for the first time, with a snapshot, and has not shown its term and members yet."""
+    """The server has first started from a snapshot, and has not reported its term and members yet."""
     RESTARTING = auto()
-    """It has started after a crash, and has not shown its term and vote yet."""
+    """The server has restarted after a crash, and has not reported its term and vote yet."""
     RUNNING = auto()
 
 
@@ -105,7 +111,7 @@ LOADING = (StartPhase.RESTARTING, StartPhase.FROM_SNAPSHOT)
 
 
 class DiskContent(NamedTuple):
-    """The state that must be on disk before a server confirms it. The commit index need not be."""
+    """The state that a server must save before it votes or acknowledges entries. It excludes the commit index."""
 
     term: int
     vote: str | None
@@ -113,7 +119,10 @@ class DiskContent(NamedTuple):
 
 
 class Survived(NamedTuple):
-    """The last event that a part of the disk includes completely, and what the server had acknowledged by then."""
+    """How up to date a saved log or vote is after a crash.
+
+    `number` is the last event whose effect was saved, and `acknowledged` is what the server had acknowledged by then.
+    """
 
     number: int
     acknowledged: TermIndex
@@ -129,11 +138,11 @@ class EtcdServer(msgspec.Struct):
     actions: ActionEvaluator
     alternatives: list[Alternative] = msgspec.field(default_factory=lambda: [INITIAL])
     last_certain: SpecServer = SpecServer()
-    """The latest state in which the terms of its entries were certain. The safety properties were checked for it."""
+    """The last state that was checked for safety. A state is checked only when the terms in its log are certain."""
     phase: StartPhase = StartPhase.NEW
     is_pre_candidate: bool = False
     number: int = 0
-    """The number of its latest event."""
+    """The number of the server's latest event."""
     restarts: int = 0
 
     versions: list[DiskVersion] = msgspec.field(default_factory=lambda: [DiskVersion(0, (INITIAL,))])
@@ -142,22 +151,25 @@ class EtcdServer(msgspec.Struct):
     """Whether old versions were dropped to save memory."""
 
     proposed: int = 0
-    """The number of proposed client entries that it will append next."""
+    """How many ordinary entries have been proposed to the server, but are not appended yet."""
     changes: tuple[tuple[SingleChange, ...], ...] = ()
-    """The proposed membership changes that it will append next."""
+    """The membership changes that have been proposed to the server, but are not appended yet."""
     bootstrapped: tuple[str, ...] = ()
-    """The initial members that it has got so far."""
+    """The initial members that the bootstrap has added so far."""
     restored: frozenset[str] | None = None
     """The voters after a restart, once an event has shown them."""
     compacted: int = 0
-    """The index before the first entry on its disk at the latest restart."""
+    """The index up to which the log had been compacted when the server last restarted."""
     delivered: int = 0
-    """The highest commit index at a Ready or a restart. The application cannot have seen any later entry."""
+    """The highest commit index that was handed to the application, by a Ready event or at a restart."""
     repeatable_changes: int = 0
-    """How many old changes it may still apply although its members, from a snapshot or its disk, include them."""
+    """How many membership changes the server may apply a second time, after a restart or a snapshot."""
 
     def record(self, alternatives: list[Alternative]) -> None:
-        """Record the alternatives after an event; they are a new version if their durable state is new."""
+        """Store the server's possible states after an event.
+
+        If the term, vote or log has changed, also remember the result as a version that the disk may hold.
+        """
         if len(alternatives) > MAX_ALTERNATIVES:
             raise InconclusiveError(f"server {self.name} may be in more than {MAX_ALTERNATIVES} states")
         self.alternatives = alternatives
@@ -178,7 +190,7 @@ class EtcdServer(msgspec.Struct):
             self.has_forgotten = True
 
     def on_disk(self, last: int) -> list[Alternative]:
-        """Return the possible states of the disk with a log up to `last`, each with the events lost in the crash.
+        """Return the states from which the server may restart, given that its saved log ends at index `last`.
 
         A write need not be atomic, so the term and vote may be from another version than the log. The state machine
         has its own storage, so the commit index and the members may be the latest ones.
@@ -197,7 +209,10 @@ class EtcdServer(msgspec.Struct):
     def _written_parts(
         self, lost: tuple[LostEvents, ...], last: int
     ) -> tuple[dict[tuple[int, str | None], Survived], dict[SpecLog, Survived]]:
-        """Return the terms with their votes, and the logs up to `last`, that may be on disk after these crashes."""
+        """Return the (term, vote) pairs and the logs that the disk may hold, each with how up to date it is.
+
+        Only logs that end at index `last` qualify, and only states whose earlier crashes undid the events in `lost`.
+        """
         votes = {}
         logs = {}
         ends = [version.number - 1 for version in self.versions[1:]] + [self.number]
@@ -215,7 +230,7 @@ class EtcdServer(msgspec.Struct):
         return votes, logs
 
     def keep_only(self, remaining: list[Alternative]) -> None:
-        """Keep only some alternatives, and the earlier versions that can lead to them."""
+        """Narrow the server's possible states to `remaining`, and drop the disk versions that no longer fit."""
         self.alternatives = remaining
         if self.phase is StartPhase.RESTARTING:
             return  # the earlier versions are dropped at the end of the restart
@@ -228,7 +243,7 @@ class EtcdServer(msgspec.Struct):
         self.versions = versions
 
     def mark_durable(self, number: int) -> None:
-        """Conclude that the state after an event is durable: another server has received a message that confirms it."""
+        """Record that the state after event `number` has reached the disk, by dropping all older disk versions."""
         while len(self.versions) > 1 and self.versions[1].number <= number:
             del self.versions[0]
 
@@ -236,9 +251,9 @@ class EtcdServer(msgspec.Struct):
         return ActionSequence(self.actions, self.name, alternative.server)
 
     def matching(self, event: EtcdEvent, *, with_configuration: bool = True) -> list[Alternative]:
-        """Return the alternatives that match an event, after handling pending messages.
+        """Return the server's possible states that agree with the state reported in `event`.
 
-        Raises StepViolation if there are none, with the reason of the closest one.
+        The server may have handled its pending message in the meantime. Raises StepViolation if no state agrees.
         """
         found: list[Alternative] = []
         for alternative in self.alternatives:
@@ -257,10 +272,11 @@ class EtcdServer(msgspec.Struct):
         return right
 
     def handling_stages(self, alternative: Alternative, *, may_follow: bool = False) -> Iterator[Alternative]:
-        """Yield an alternative before, during and after the handling of its pending message.
+        """Yield the states that the server passes through while it handles its pending message.
 
-        A later response handles the message again, which changes nothing. Only an event BecomeFollower may update the
-        term or make a candidate follow a leader.
+        The first is `alternative` itself. The message stays pending in all of them, because handling it again is
+        harmless. The server may adopt a newer term or stop campaigning only if `may_follow` is set, because etcd
+        records a BecomeFollower event for that.
         """
         yield alternative
         if alternative.pending is None:
@@ -280,7 +296,7 @@ class EtcdServer(msgspec.Struct):
                 yield alternative._replace(server=sequence.now)
 
     def all_stages(self) -> list[Alternative]:
-        """Return all alternatives before, during and after the handling of their pending messages."""
+        """Return every state that the server may be in before, while or after it handles its pending message."""
         return [stage for one in self.alternatives for stage in self.handling_stages(one)]
 
     def after(
@@ -289,7 +305,10 @@ class EtcdServer(msgspec.Struct):
         take: Callable[[ActionSequence], None] = lambda sequence: None,
         possible: Iterable[Alternative] | None = None,
     ) -> list[Alternative]:
-        """Return the alternatives that match an event after some actions. Raises StepViolation if there are none."""
+        """Run the actions in `take` from each possible state, and return the results that agree with `event`.
+
+        Raises StepViolation if no result agrees.
+        """
 
         def step(alternative: Alternative) -> Alternative:
             sequence = self.sequence(alternative)
@@ -299,7 +318,7 @@ class EtcdServer(msgspec.Struct):
         return apply_to_each(self.alternatives if possible is None else possible, step)
 
     def _mismatch(self, event: EtcdEvent) -> StepViolation:
-        """Return why no alternative matches: the impossible action, or the mismatch."""
+        """Return a violation that explains why none of the server's possible states agrees with `event`."""
         first = self.alternatives[0]
         sequence = self.sequence(self.alternatives[0])
         mismatch = event.mismatch(first.server)
@@ -319,7 +338,7 @@ class EtcdServer(msgspec.Struct):
 
 
 def distinct(values: Iterable[T]) -> tuple[T, ...]:
-    """Return the distinct values in order. Compares them, because a hash would read whole logs."""
+    """Remove duplicates while keeping the order. This avoids a set, because hashing would read whole logs."""
     found: list[T] = []
     for value in values:
         if value not in found:
@@ -332,13 +351,20 @@ def durable(server: SpecServer) -> DiskContent:
 
 
 def as_pre_candidate(alternative: Alternative, event: EtcdEvent) -> Iterator[Alternative]:
-    """Yield a candidate as a pre-candidate: this change has no event of its own."""
+    """Yield the state in which a candidate has become a pre-candidate, if `event` reports that role.
+
+    etcd records no separate event for this change.
+    """
     if event.role == PRE_CANDIDATE and alternative.server.candidate:
         yield alternative._replace(server=replace(alternative.server, candidate=False))
 
 
 def without_repetitions(found: list[Alternative]) -> list[Alternative]:
-    """Remove the alternatives that another one includes: one with more acknowledged entries permits more."""
+    """Remove redundant states from `found`.
+
+    If two states differ only in how much the server has acknowledged, the one that has acknowledged more is kept,
+    because it allows everything that the other allows.
+    """
     kept: list[Alternative] = []
     for one in sorted(found, key=lambda one: one.server.acknowledged, reverse=True):
         acknowledged = one.server.acknowledged
@@ -348,7 +374,7 @@ def without_repetitions(found: list[Alternative]) -> list[Alternative]:
 
 
 def require_match(sequence: ActionSequence, event: EtcdEvent, alternative: Alternative) -> Alternative:
-    """Return the alternative after the actions. Raises StepViolation unless it matches the event."""
+    """Return the state that `sequence` has reached. Raises StepViolation if `event` reports a different state."""
     mismatch = event.mismatch(sequence.now)
     if mismatch is not None:
         raise sequence.mismatch(*mismatch)
@@ -356,7 +382,10 @@ def require_match(sequence: ActionSequence, event: EtcdEvent, alternative: Alter
 
 
 def apply_to_each(possible: Iterable[T], step: Callable[[T], Alternative]) -> list[Alternative]:
-    """Return the results of a step for all alternatives that allow it. Raises the last StepViolation if none does."""
+    """Call `step` on each possibility, and return the results of the calls that raise no StepViolation.
+
+    If every call raises one, the last violation is raised again.
+    """
     found: list[Alternative] = []
     violation = StepViolation("no action", "no alternative is left")
     for one in possible:

@@ -1,4 +1,4 @@
-"""Snapshots created by the application: the snapshot that a server starts with, and the snapshot actually sent."""
+"""Handles the snapshots that an application creates, whose contents an etcd trace does not show."""
 
 from msgspec.structs import replace
 
@@ -10,20 +10,20 @@ from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import SpecServer
 
 INITIAL_TERM = 1
-"""Stands for the term of the initial snapshot, which the trace shows only in later messages.
+"""A placeholder for the term of the initial snapshot, which the trace reveals only in later messages.
 
-The real term makes no difference to any rule, because every log that is not empty begins with this snapshot.
+The real term affects no guard, because every non-empty log begins with this snapshot.
 """
 
 
 class ApplicationSnapshots:
-    """Finds the entries in snapshots. `initial` contains those of the snapshot with which the cluster began."""
+    """Works out which log entries each snapshot covers. `initial` is the snapshot that the cluster started from."""
 
     def __init__(self) -> None:
         self.initial = SpecLog()
         self._initial_term: int | None = None
         self._senders: dict[int, SpecServer] = {}
-        """The latest state of the leader of each term in which a snapshot was sent."""
+        """For each term in which a snapshot was sent, the latest state of that term's leader."""
 
     def first_log(self, event: EtcdEvent, committed: SpecLog, *, is_cluster_new: bool) -> SpecLog:
         """Return the log of a server that starts with entries. Raises InconclusiveError if they are unknown."""
@@ -39,7 +39,10 @@ class ApplicationSnapshots:
         )
 
     def normalize(self, event: EtcdEvent) -> EtcdEvent:
-        """Replace the term of the initial snapshot in a message. Raises StepViolation if messages disagree on it."""
+        """Return `event` with the initial snapshot's real term replaced by the placeholder `INITIAL_TERM`.
+
+        Raises StepViolation if two messages disagree about the real term.
+        """
         message = event.msg
         if not (message and 0 < message.index == self.initial.last and message.type in ("MsgVote", "MsgApp")):
             return event
@@ -54,7 +57,10 @@ class ApplicationSnapshots:
             self._senders[leader.current_term] = leader
 
     def received(self, message: EtcdMessage) -> Append:
-        """Return the entries of a received snapshot. The application may send any that the leader has committed."""
+        """Return the log entries that a received snapshot covers.
+
+        Raises StepViolation unless the leader has committed them.
+        """
         leader = self._senders[message.term]
         index = message.entries
         if not self.initial.last <= index <= leader.commit_index:
@@ -64,5 +70,8 @@ class ApplicationSnapshots:
 
 
 def without_snapshot(message: EtcdMessage) -> EtcdMessage:
-    """Return the part of a message that must arrive unchanged."""
+    """Return `message` without its snapshot index, so that sent and received messages can be compared.
+
+    The application may send a different snapshot than the one that the library asked for.
+    """
     return replace(message, entries=0) if message.type == "MsgSnap" else message

@@ -77,21 +77,24 @@ EVENTS_WHILE_STARTING = {
 
 
 WHILE_PROPOSED = ("ChangeConf", "Replicate", "SendAppendEntriesResponse")
-"""Events between the proposal of a membership change and its entry in the log."""
+"""The only events that may occur after a membership change is proposed and before it is appended."""
 
 
 class SentContents(msgspec.Struct):
-    """The facts about a sent message that its event does not show."""
+    """What the validator knows about a sent message beyond the fields in the trace."""
 
     append: Append | None
     numbers: list[int]
-    """The sender's events that sent it. If a vote or an acknowledgement arrives, one of them was durable."""
+    """The numbers of the events that sent this message.
+
+    If a vote or an acknowledgement arrives, the state after at least one of these events must have reached the disk.
+    """
     restarts: int
-    """The number of the sender's restarts before the last of these events."""
+    """How often the sender had restarted when it last sent this message."""
 
 
 class EtcdTraceValidator:
-    """Judges the events of a trace of etcd's raft. `checked` counts the allowed ones."""
+    """Checks an etcd trace against the specification, event by event. `checked` counts the accepted events."""
 
     unit = "events"
     against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
@@ -111,7 +114,7 @@ class EtcdTraceValidator:
         self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
 
     def log_of(self, server: str) -> SpecLog:
-        """Return the log of a server; the first one, if the trace allows several."""
+        """Return the log of a server. If the trace allows several logs, return the first."""
         alternatives = self._nodes[server].alternatives if server in self._nodes else []
         return alternatives[0].server.log if alternatives else SpecLog()
 
@@ -192,7 +195,10 @@ class EtcdTraceValidator:
         node.record(alternatives)
 
     def _note_role(self, event: EtcdEvent, node: EtcdServer) -> None:
-        """Track pre-candidates, which are followers in the specification. Only the end of a pre-vote is an event."""
+        """Track whether the server is a pre-candidate, and check that it enters and leaves that role legally.
+
+        This needs separate tracking, because the specification treats pre-candidates as followers.
+        """
         was_pre_candidate = node.is_pre_candidate
         node.is_pre_candidate = event.role == PRE_CANDIDATE
         is_voter = any(one.server.configuration.is_voter(node.name) for one in node.alternatives)
@@ -204,7 +210,7 @@ class EtcdTraceValidator:
     # Start and restart
 
     def _init(self, event: EtcdEvent, node: EtcdServer | None) -> None:
-        """Start a server. The event only shows the last index on its disk."""
+        """Handle InitState, the first event after a start or restart. It does not yet show the term or the vote."""
         self._actions.add_server(event.nid)
         if event.state.term or event.state.vote != NO_VOTE or event.role != FOLLOWER or any(event.conf):
             raise StepViolation("Restart", "it reports a state before it has read its disk")
@@ -239,7 +245,7 @@ class EtcdTraceValidator:
         node.bootstrapped = ()
 
     def _started_from_snapshot(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """End the first start of a server with a snapshot. The application chooses its term."""
+        """Finish starting a new server from a snapshot, and return its possible states. Any term is allowed."""
         if event.state.vote != NO_VOTE:
             raise InconclusiveError(f"server {event.nid} has voted before: the beginning of the trace is missing")
         if node.restored not in (None, event.members.voters):
@@ -252,7 +258,10 @@ class EtcdTraceValidator:
         return node.after(event)
 
     def _restarted(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """End a restart. The server may begin with any configuration that it has applied before."""
+        """Finish a restart, and return the server's possible states.
+
+        The server may come back with any configuration that it had applied before the crash.
+        """
 
         def after(chosen: tuple[Alternative, AppliedConfiguration]) -> Alternative:
             alternative, start = chosen
@@ -318,7 +327,7 @@ class EtcdTraceValidator:
     # Elections
 
     def _become_candidate(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Start an election. The trace has the candidate's own vote later, as a message."""
+        """Start an election. The candidate's own vote is not counted yet, because etcd sends it as a message."""
         self._has_first_election |= event.state.term == 1
 
         def campaign(sequence: ActionSequence) -> None:
@@ -341,7 +350,7 @@ class EtcdTraceValidator:
     # Replication
 
     def _commit(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Advance the commit index. That of a follower follows from its pending message."""
+        """Handle a Commit event. A leader needs a quorum, whereas a follower needs a message from its leader."""
 
         def after(alternative: Alternative) -> Alternative:
             sequence = node.sequence(alternative)
@@ -365,7 +374,7 @@ class EtcdTraceValidator:
         return found
 
     def _append(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Append the proposed entries; the event is the leader's acknowledgement to itself."""
+        """Append the proposed entries to the leader's log. etcd records this as a MsgAppResp to the leader itself."""
         message = event.msg
         assert message is not None
 
@@ -428,7 +437,10 @@ class EtcdTraceValidator:
         return received
 
     def _mark_sender_durable(self, message: EtcdMessage, sent: SentContents) -> None:
-        """Conclude that the sender's state was durable, because the message confirms it."""
+        """Record that the sender of a received vote or acknowledgement must have saved the state behind it.
+
+        Raises StepViolation if the sender is known to have lost that state in a crash.
+        """
         sender = self._nodes[message.source]
         remembering = [one for one in sender.alternatives if not all(map(one.has_lost, sent.numbers))]
         if not remembering:
@@ -441,7 +453,7 @@ class EtcdTraceValidator:
         sender.mark_durable(min(survived))
 
     def _send(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Send a message: an action must allow it."""
+        """Check that the specification allows a sent message, and add the message to the network."""
         message = event.msg
         assert message is not None
         if message.source != node.name:
@@ -464,7 +476,7 @@ class EtcdTraceValidator:
     def _send_alternatives(
         self, event: EtcdEvent, node: EtcdServer, message: EtcdMessage
     ) -> tuple[list[Alternative], Append | None]:
-        """Return the alternatives that can send the message, and its entries."""
+        """Return the server's possible states after sending `message`, and the entries that the message carries."""
         sent: dict[Append | None, None] = {}
         match_reported = event.prop.match
 
@@ -500,7 +512,11 @@ class EtcdTraceValidator:
         return found, next(iter(sent))
 
     def _record_sent(self, node: EtcdServer, message: EtcdMessage, append: Append | None) -> None:
-        """Add a message to the network. One that is repeated without a crash in between counts as the first one."""
+        """Add a sent message to the network.
+
+        A repeated vote or acknowledgement is attributed to the event that first sent it, unless the sender has
+        restarted since.
+        """
         sent = SentContents(append, [node.number + 1], node.restarts)
         if message.type in NEEDS_DISK:
             earlier = self._network.latest(message)
@@ -512,9 +528,10 @@ class EtcdTraceValidator:
 
 
 def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:
-    """Return the entries by which a leader's log has grown. Raises StepViolation if others were proposed.
+    """Return the `grown` entries that a leader has just appended, based on the proposals that it received.
 
-    The trace does not show where a change is among other entries. It is put first, because that permits the most.
+    Raises StepViolation if the proposals do not add up to that number. The trace does not show where a membership
+    change is within a batch, so it is put first, which is the most permissive choice.
     """
     term = leader.current_term
     changes = node.changes
