@@ -1,13 +1,13 @@
 """The history checker: decides whether a client history is linearizable or serializable, independently of Raft.
 
-Start at `judge`. A file goes through these modules:
+Read `judge` first. A file goes through these modules:
 
 - `loading` parses the file into `events`, using one of the `formats`, and chooses one of the `models` from the
   `catalogue`.
-- `parts` splits the history by key, and `linearizability` searches each part; `unique_values` is a fast path.
-  `sequential` searches all parts together.
-- `explanation` finds the few operations that cause a violation, and `details` describes the `result`.
-- `gaps` finds what was not covered in an accepted history.
+- `key_groups` splits the history by key, and `linearizability` searches each group; `unique_values` is a fast path.
+  `sequential` checks sequential consistency, and `watches` checks etcd's watches.
+- `explanation` finds the first impossible event, and `shrinking` finds the few operations that cause it.
+- `gaps` finds what an accepted history did not cover, and `report_text` describes the `result`.
 """
 
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation

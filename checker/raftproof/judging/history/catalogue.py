@@ -21,9 +21,14 @@ from raftproof.judging.history.values import text_of
 
 @dataclass(frozen=True)
 class HistoryFormat:
-    """A format: its title, its reader and its default model. The reader may also add facts to the history.
+    """A file format for histories.
 
-    `value` parses a single value, and raises ValueError if it is invalid; `text` writes one.
+    Attributes:
+        title: A short description for users.
+        read: Yields the events of a file, and may add notes to the history.
+        model: The name of the default model.
+        value: Parses one value in this format's syntax, and raises ValueError if it is invalid.
+        text: Formats one value in this format's syntax.
     """
 
     title: str
@@ -93,14 +98,14 @@ def resolve_names(form: str | None, model: str | Model | None) -> tuple[str | No
 
 
 def require_no_trace(lines: Lines) -> None:
-    """Raise FormatError if the first line is that of a trace, which is easily mistaken for a history."""
+    """Raise FormatError if the file is a server trace, which users easily mistake for a client history."""
     kind = parse_signature(lines.peek()).file_kind
     if kind is FileKind.TRACE or kind is FileKind.ETCD_TRACE:
         raise wrong_kind(lines.name, kind, FileKind.HISTORY.description)
 
 
 def format_of(lines: Lines) -> str:
-    """Return the format that the first line shows."""
+    """Detect the format of a history from its first line."""
     line = lines.peek().strip()
     if jepsen.REGISTER_LINE.fullmatch(line):
         return "jepsen"

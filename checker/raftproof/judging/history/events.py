@@ -1,7 +1,7 @@
 """Histories: the requests of clients and their responses, in order.
 
 Each format's reader yields a `ClientEvent` for each line. `paired` joins each invocation with its completion into a
-`ClientCall`, and collects these in a `ClientHistory`. All checks work on calls, and compare the *positions* of their
+`ClientCall`, and collects these in a `ClientHistory`. All checks work on calls, and compare the positions of their
 events, never times: the order of the lines is what a recorder can know exactly.
 """
 
@@ -36,7 +36,7 @@ class Unknown(Enum):
 UNKNOWN = Unknown.UNKNOWN
 
 SILENT = frozenset({"write", "put", "append", "delete", "add", "acquire", "release", "enqueue", "transfer"})
-"""Functions that may have no result."""
+"""The operations that a store may acknowledge without returning a value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +100,7 @@ class ClientEvent:
 class ClientCall:
     """One operation in a history, from its invocation to its completion.
 
-    A *position* is the index of an event in the history, counting from 0.
+    Positions are indexes into the history's list of events, counting from 0.
 
     Attributes:
         number: The call's index in `ClientHistory.calls`.
@@ -167,7 +167,7 @@ def process_text(process: Hashable) -> str:
 
 
 class Invocation(NamedTuple):
-    """An operation that is still open."""
+    """The start of an operation that has not completed yet, and its position in the history."""
 
     position: int
     event: ClientEvent
@@ -279,9 +279,10 @@ class ClientHistory:
 
 
 def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHistory:
-    """Pair every completion with its invocation, and add them to a history. Open operations have an unknown outcome.
+    """Fill `history` with operations, by pairing each completion in `events` with its invocation.
 
-    Raises FormatError, with the line, for an event that does not match the earlier ones.
+    An operation that never completes has an unknown outcome. Raises FormatError if an event does not match the earlier
+    events.
     """
     pending: dict[Hashable, Invocation] = {}
     for event in events:
@@ -310,7 +311,7 @@ def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHisto
 
 
 def numbered(calls: Iterable[ClientCall]) -> list[ClientCall]:
-    """Sort operations by their invocations, and set their numbers."""
+    """Sort operations by invocation, and number them in that order."""
     ordered = sorted(calls, key=lambda call: call.invoked)
     for number, call in enumerate(ordered):
         call.number = number
@@ -318,7 +319,10 @@ def numbered(calls: Iterable[ClientCall]) -> list[ClientCall]:
 
 
 def in_order_of_time(history: ClientHistory) -> ClientHistory | None:
-    """Return a history with its events sorted by time. None if they are sorted, or the times are unusable."""
+    """Return a copy of `history` with its events sorted by timestamp.
+
+    Return None if the events are already in that order, or if the timestamps are missing or unusable.
+    """
     times = history.times
     if None in times or times == sorted(times):
         return None
@@ -351,7 +355,7 @@ def invocation_of(event: ClientEvent, pending: dict[Hashable, Invocation]) -> In
 
 
 def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
-    """Yield the operations of the history up to an event, without later results."""
+    """Yield the operations as if the history had ended at `position`. Later results become unknown."""
     for call in calls:
         if call.invoked <= position:
             yield forgotten(call) if call.completed is not None and call.completed > position else call
@@ -368,7 +372,12 @@ def with_deadlines(
     seen: Iterable[tuple[Hashable, ClientCall]],
     initial: Iterable[Hashable],
 ) -> list[ClientCall]:
-    """Let a write of unknown outcome complete with the first operation that has `seen` what only it has `written`."""
+    """Narrow the search by giving deadlines to writes of unknown outcome.
+
+    If only one write can have produced a value, that write must take effect before the first reader of the value
+    completes. `written` returns the values that an operation writes, `seen` pairs each observed value with its reader,
+    and `initial` lists the values that the store started with.
+    """
     sources = Counter(map(distinct, initial))
     sources.update(distinct(value) for call in calls for value in written(call.operation))
     deadlines: dict[Hashable, int] = {}
@@ -386,7 +395,11 @@ def with_deadlines(
 def with_unseen_alike(
     calls: Sequence[ClientCall], writes: Collection[str], is_seen: Callable[[Hashable], bool]
 ) -> list[ClientCall]:
-    """Let the `writes` of unknown outcome have one value in place of all that are never read or compared."""
+    """Narrow the search by making unobserved writes of unknown outcome interchangeable.
+
+    If nobody reads or compares a written value, it does not matter which value it is, so all such writes are given the
+    same value. `writes` names the operations that write.
+    """
     unseen = [
         call
         for call in calls

@@ -20,7 +20,7 @@ from raftproof.judging.history.linearizability import (
 )
 
 MAX_TRIAL_STEPS = 1 << 15
-"""Limit for the search of one set of outcomes."""
+"""The maximum number of search steps for testing one candidate counterexample during shrinking."""
 
 MAX_REPEATING_STEPS = 1 << 12
 """Limit for a `RepeatingSearch`, which is only worthwhile if the model has few states."""
@@ -48,10 +48,10 @@ class RepeatingSearch(LinearizationSearch):
 
 
 class LimitedSearcher:
-    """Runs the searches for an explanation, until they have together taken `max_steps` steps.
+    """Runs the extra searches that explain a violation, within a shared budget of `max_steps` steps.
 
-    A step is a configuration, or an operation that is prepared for a search. The verdict is known by then, so this
-    limit only makes the explanation less sharp. It counts steps, not seconds, so the report is the same on every
+    Visiting a search state or preparing an operation costs one step. The verdict is already known, so running out of
+    steps only makes the explanation less precise. Counting steps instead of seconds gives the same report on every
     machine.
     """
 
@@ -88,7 +88,7 @@ class LimitedSearcher:
 
 @dataclass(frozen=True)
 class HistoryExplanation:
-    """The first event after which the operations of a part are not linearizable, and the reason.
+    """Explains a rejected history: the first event that makes it non-linearizable, and the operations involved.
 
     Attributes:
         part: The rejected part of the history.
@@ -96,8 +96,8 @@ class HistoryExplanation:
         call: The operation that completes there.
         found: The search result for the history up to the event.
         is_first: Whether the history up to the previous event is known to be linearizable.
-        needed: Operations whose outcomes contradict each other, for any outcomes of all others. Empty before `explain`.
-        is_minimal: Whether the history is known to be linearizable without the outcome of any one of them.
+        needed: The operations whose results alone contradict each other. Empty until the history is shrunk.
+        is_minimal: Whether every operation in `needed` is known to be necessary for the contradiction.
     """
 
     part: HistoryPart
@@ -109,16 +109,16 @@ class HistoryExplanation:
     is_minimal: bool = False
 
     def nearest(self, count: int) -> list[ClientCall]:
-        """Return the needed operations that complete last, in that order. The last is the impossible one."""
+        """Return the last `count` operations of the counterexample, ending with the impossible operation."""
         return sorted(self.needed or [self.call], key=lambda call: call.end)[-count:]
 
 
 def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSearcher) -> HistoryExplanation:
-    """Return the first event after which a part is not linearizable. `whole` is the search result for the whole part.
+    """Find the first event that makes `part` non-linearizable.
 
-    That search passed all completions before `whole.blocked`, so the history up to there is linearizable. Every
-    beginning of a linearizable history is linearizable, so bisection finds the first event after which it is not. A
-    history that ends early has fewer results, so it must be searched again.
+    Every prefix of a linearizable history is linearizable, so the event can be found by bisection. `whole` is the
+    result of the failed search of the entire part. The bisection starts where that search got stuck, because the
+    history is linearizable before that point.
     """
     assert whole.blocked is not None
     if not whole.is_searched:  # unique values have shown the event itself

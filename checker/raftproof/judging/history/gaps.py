@@ -1,4 +1,4 @@
-"""What an "accept" verdict does not cover: the faults that a fully checked history cannot reveal."""
+"""Finds the caveats of an "accept" verdict, such as writes that were never read and so could have been lost."""
 
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any
@@ -9,17 +9,23 @@ from raftproof.judging.history.models.base import FINAL_READS, KeySpan, Model
 from raftproof.judging.history.values import distinct
 
 CONDITION_NAMES = ("unknown-fields", "unknown-processes", "skipped-lines", "unread-files", "unchecked-watches")
-"""The parts of a history that may go unchecked. Each is an open condition, unless `--allow` turns it into a gap."""
+"""The names that `--allow` accepts. Each is a kind of unchecked input that otherwise prevents a verdict."""
 
 MIN_SUCCESS_SHARE = 0.25
-"""Faults and refused compare-and-sets often cost a healthy test half of its operations, so the limit is lower."""
+"""The report warns if less than this fraction of the operations succeeded.
+
+The threshold is low, because even a healthy test often loses half of its operations to faults and refusals.
+"""
 
 MAX_UNREAD_SHARE = 0.1
-"""Tests without final reads usually end with a few unread writes. Only a larger share is a gap."""
+"""The report warns if more than this fraction of the writes is never followed by a read.
+
+A few unread writes are normal at the end of a test without final reads.
+"""
 
 
 def find_gaps(history: ClientHistory, model: Model, consistency: str) -> Iterator[str]:
-    """Yield the gaps as clauses for the first line of the report, the most important one first."""
+    """Yield the caveats of an accepted history as short clauses for the report, the most important first."""
     yield from success_gaps(history.attempted, history.succeeded)
     yield from history.gaps
     yield from model.gaps(history, consistency)
@@ -33,7 +39,10 @@ def hardly_succeeded(succeeded: int, attempted: int) -> bool:
 
 
 def success_gaps(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> Iterator[str]:
-    """Yield a gap if few operations succeeded, or none of some function. Both arguments count by function."""
+    """Yield a warning if few operations succeeded, or if some kind of operation never succeeded.
+
+    Both arguments map operation names to counts.
+    """
     total, successes = sum(attempted.values()), sum(succeeded.values())
     if hardly_succeeded(successes, total):
         yield f"only {successes:,} of {counted(total, 'operation')} succeeded"
@@ -42,14 +51,14 @@ def success_gaps(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> 
 
 
 def last_watch_events(history: ClientHistory) -> dict[Hashable, int]:
-    """Return the position of the last watch event of each key. An event shows a write just as a read does."""
+    """Map each key to the position of its last watch event, which confirms a write just as a read does."""
     batches = sorted((batch for watch in history.watches for batch in watch.batches), key=lambda batch: batch.position)
     positions = {event.key: batch.position for batch in batches for event in batch.events}
     return {distinct(key): position for key, position in positions.items()}
 
 
 def unread_writes(history: ClientHistory, model: Model) -> Iterator[str]:
-    """Yield the gaps about acknowledged writes that no read follows, because the store could have lost them."""
+    """Yield warnings about acknowledged writes that no read follows, because losing them would go unnoticed."""
     answered = [call for call in history.calls if call.completed is not None]
     last_reads = last_watch_events(history)
     last_span_reads: dict[KeySpan, int] = {}

@@ -50,9 +50,10 @@ def initial_value_advice(
 
 
 def initial_values(calls: Sequence[ClientCall], model: Model) -> Iterator[Hashable]:
-    """Yield the distinct values observed by operations that may have been the first one.
+    """Yield candidates for the store's initial value.
 
-    Those were invoked before any other completed. A failed compare-and-set does not show the value.
+    These are the values that the earliest operations observed, namely those invoked before any operation completed. A
+    failed compare-and-set is ignored, because it does not reveal the value.
     """
     ends = [call.completed for call in calls if call.completed is not None and call.result is not False]
     first_end = min(ends, default=0)

@@ -2,9 +2,9 @@
 
 After the history is loaded, three checks follow. The first that fails gives the verdict:
 
-1. The model looks for *anomalies*: violations that need no search for a linearization. Any anomaly rejects the history.
+1. The model looks for anomalies: violations that need no search for a linearization. Any anomaly rejects the history.
 2. The search looks for a linearization of each group of keys. If there is none, the violation is explained.
-3. The model checks that the history contains *evidence*. A dead cluster violates nothing, but is inconclusive.
+3. The model checks that the history contains evidence. A dead cluster violates nothing, but is inconclusive.
 
 For a history with watches, `watches.search` performs the first two checks, because the events restrict the order.
 """
@@ -47,10 +47,10 @@ MAX_CONFIGURATIONS = 2_000_000
 """The default limit on the configurations that a search may visit. Most histories need only thousands."""
 
 MAX_EXPLANATION_STEPS = 500_000
-"""The limit on configurations and operations for finding the first impossible event. Shrinking has the same limit."""
+"""The budget of search steps for finding the first impossible event. Shrinking gets the same budget again."""
 
 EXPLANATION_PHASE = 2
-"""The `round` of the progress reports after the search has found a violation."""
+"""The number that marks progress reports sent while a violation is being explained. The main search has number 1."""
 
 STEPS_PER_CHECK = 1024
 """The number of steps that a search for anomalies takes between two checks of the time and memory limits."""
@@ -158,10 +158,10 @@ def judge_history(
 
 
 def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
-    """Add the caveats to a judgement.
+    """Return `judgement` with notes about what was not checked.
 
-    If there are open conditions, which make the verdict inconclusive, only they are added. Otherwise, the gaps are
-    added.
+    Skipped input makes the verdict inconclusive, unless `allow` names it. A conclusive verdict gets milder warnings
+    instead, such as "no cas succeeded".
     """
     if judgement.violation:
         # Skipped input may contain the write that explains a read. Unchecked watches cannot excuse a violation, so

@@ -13,7 +13,7 @@ from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.values import distinct
 
 KeySet = dict[Hashable, Hashable]
-"""Keys by their `distinct` forms. A plain set would confuse the keys 1 and true."""
+"""A set of keys, stored as {distinct(key): key}, because a plain set would confuse the keys 1 and true."""
 
 
 @dataclass(frozen=True)
@@ -25,9 +25,9 @@ class HistoryPart:
 
 
 def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
-    """Return the parts of a history in the order of their first operations.
+    """Split `calls` into groups that share no key, so that each group can be checked separately.
 
-    Operations with common keys belong to the same part, also indirectly.
+    The groups are ordered by their first operations.
     """
     key_sets: list[KeySet] = []
     for call in calls:
@@ -50,7 +50,7 @@ def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
 
 
 def representatives(key_sets: Sequence[KeySet]) -> dict[Hashable, Hashable]:
-    """Map each key to one key of its part."""
+    """Map each key to a representative of its group. Keys that occur in the same set belong to the same group."""
     if all(len(key_set) <= 1 for key_set in key_sets):
         return {key: key for key_set in key_sets for key in key_set}
     from networkx.utils import UnionFind  # slow to import

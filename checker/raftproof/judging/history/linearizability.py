@@ -1,15 +1,15 @@
 """The search for a linearization.
 
-A *configuration* consists of a position in the history, the state of the model, the open operations that have not taken
-effect, and the operations of unknown outcome that have taken effect. An operation takes effect only when the next event
-completes an operation that has not yet taken effect ("just in time", Lowe 2017); every open operation is then a choice
-(Wing & Gong 1993).
+As in Knossos, a state of the search is called a configuration. It consists of a position in the history, the state of
+the model, the open operations that have not taken effect, and the operations of unknown outcome that have taken effect.
+An operation takes effect only when the next event completes an operation that has not yet taken effect ("just in time",
+Lowe 2017); every open operation is then a choice (Wing & Gong 1993).
 
 The search is depth first. For the operations of unknown outcome, it alternates between two orders:
 
-- *Greedy*: using such an operation costs as much as backtracking over a few completions. This finds a linearization of
+- Greedy: using such an operation costs as much as backtracking over a few completions. This finds a linearization of
   a long history.
-- *Rounds*: no such operation takes effect in the first round, one does in the second, and so on. This is faster if
+- Fewest first: try to use no such operation, then one, then two, and so on. This is faster if
   there is no linearization.
 
 If the model has `hints`, only the operations that they allow are tried. If they also say when those operations take
@@ -17,17 +17,17 @@ effect, as etcd's revisions do, using them costs nothing, and the search is pure
 
 These reductions speed up the search without changing its answer:
 
-- Parts without common keys are searched separately (see `parts`).
+- Parts without common keys are searched separately (see `key_groups`).
 - An open read that is possible now takes effect at once: a linearization with the read at a later place remains valid
   if the read is moved here. (This is not true for a write of the current value, which may change something later.)
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
 - A configuration is skipped if an otherwise equal one has used only a subset of its operations of unknown outcome,
-  because it can do nothing new. The rounds find the configuration with the smaller set first.
+  because it can do nothing new. The fewest-first order reaches the smaller set first.
 - `Model.simplified` drops writes of unknown outcome that no client observed, and gives observed writes a deadline.
 
 Two shortcuts can end a long search of a register's history: `Model.unique_values` and `Model.is_plainly_stale`.
 
-Operations with a result are called *known*; the others, which timed out or crashed their client, *unknown*. Sets of
+An operation has an unknown outcome if it timed out or its client crashed. Sets of
 operations are integers with a bit for each, because the search hashes and compares millions of them.
 """
 
@@ -53,16 +53,16 @@ FIRST_TURN_SIZE = 256
 """The number of configurations in each group's first turn in `search_all`. Each later turn is twice as long."""
 
 PRICE = 8
-"""In the greedy order, an operation of unknown outcome costs as much as this many completions."""
+"""How many completions the greedy search backtracks over before it uses another operation of unknown outcome."""
 
 DELAY = 16
-"""The extra cost, in completions, of an operation of unknown outcome that enables no open operation at once."""
+"""A penalty, added to `PRICE`, for an operation of unknown outcome that does not immediately explain a result."""
 
 GREEDY_STEPS = 10_000
-"""After this many configurations without progress, the greedy order chooses only every fourth configuration."""
+"""After this many search steps without progress, the greedy strategy gets only a quarter of further steps."""
 
 MAX_FURTHEST = 64
-"""Number of configurations at the furthest event that are kept for the report."""
+"""How many of the search states that got furthest through the history are kept for the report."""
 
 INITIAL_STATE = 0
 """The number of the model's initial state."""
@@ -73,14 +73,14 @@ IMPOSSIBLE = -1
 
 @dataclass(slots=True, eq=False)
 class SearchConfiguration:
-    """A point of the search. The first four fields decide its future; the last two record how it was reached.
+    """One state of the search: a partial linearization, and the state of the model after it.
 
     Attributes:
         position: How many completions the search has passed. The operations of these completions have all taken effect.
-        pending: The open known operations that have not taken effect. Bit `n` is the operation of completion
-            `position + n`, so the integer stays small in a long history. Bit 0 is always set.
+        pending: A bit set of the running operations that have a result, but have not taken effect. Bit `n` is the
+            operation of completion `position + n`, so the integer stays small in a long history. Bit 0 is always set.
         state: The number of the model's state, see `ModelSteps`.
-        used: The unknown operations that have taken effect. Bit `n` is the nth of them in order of invocation.
+        used: A bit set of the operations of unknown outcome that have taken effect, in order of invocation.
         call: The operation that took effect last; None at the start.
         parent: The configuration before that operation; None at the start.
     """
@@ -161,7 +161,7 @@ class Effect(dict[int, int]):
 
 @dataclass(slots=True)
 class EqualWrites:
-    """Unknown operations with the same request. `members` is their bit set, as in `SearchConfiguration.used`."""
+    """A group of identical writes of unknown outcome. `members` is a bit set, as in `SearchConfiguration.used`."""
 
     effect: Effect
     members: int = 0
@@ -193,7 +193,7 @@ class SearchResult:
         return max((configuration.order() for configuration in self.furthest), key=len, default=())
 
     def states(self, model: Model) -> Iterator[State]:
-        """Yield some of the states that are possible before the blocked completion."""
+        """Yield some of the states that the store could be in just before the operation that cannot be explained."""
         # The steps are repeated, because one number may stand for several states, see `Model.observable`.
         by_state = {configuration.state: configuration for configuration in self.furthest}
         for configuration in by_state.values():
@@ -276,7 +276,7 @@ class LinearizationSearch:
         self.configurations = 0
 
     def resume(self, max_configurations: float) -> SearchResult:
-        """Continue until the search is decided, has this many configurations, or reaches a limit of the budget."""
+        """Continue the search until it has an answer, reaches `max_configurations`, or exceeds its budget."""
         furthest = self._furthest
         end = len(self._known)
         while self.configurations < max_configurations:
@@ -308,7 +308,7 @@ class LinearizationSearch:
         return SearchResult(False, self._furthest, blocked, configurations=self.configurations)
 
     def with_shortcuts(self, undecided: SearchResult) -> SearchResult:
-        """Return the result of a shortcut for registers if one decides the history, and otherwise `undecided`."""
+        """Try to decide a register's history without further search. Return `undecided` if no shortcut applies."""
         if self._unique_values:
             order = self._unique_values.linearization()
             blocked = None if order is not None else self._unique_values.first_impossible()
@@ -327,7 +327,7 @@ class LinearizationSearch:
         return self._steps.model.unique_values(self._calls)
 
     def _explore(self) -> Iterator[SearchConfiguration]:
-        """Yield all reachable configurations, alternating between the greedy order and the order by rounds.
+        """Yield all reachable configurations, alternating between the greedy and the fewest-first search order.
 
         Each order has its own heap of iterators over steps. The heaps share these iterators, so no step is taken twice.
         """
@@ -380,7 +380,7 @@ class LinearizationSearch:
         """Return whether a configuration is new, and record it if so.
 
         It is not new if the search has already reached the same position, pending operations and state with a subset of
-        the unknown operations in `used`.
+        the operations in `used`.
         """
         # This takes the fields, not the record, because most candidates are not new and need no record.
         key = (position, pending, state)
@@ -394,10 +394,11 @@ class LinearizationSearch:
     def _known_steps(
         self, before: SearchConfiguration, postpone_unknown: Callable[[SearchConfiguration], None]
     ) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations in which one more open known operation has taken effect.
+        """Yield the successors of `before` in which one more operation with a known result has taken effect.
 
         The operations are tried in the order of their completions. If a read is possible now, only that read is tried.
-        Otherwise, this method also calls `postpone_unknown`, which schedules the unknown operations for later.
+        Otherwise, this method also calls `postpone_unknown`, which schedules the operations of unknown outcome for
+        later.
         """
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
@@ -429,10 +430,7 @@ class LinearizationSearch:
                 yield SearchConfiguration(position, pending, after, before.used, call, before)
 
     def _helpful_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations in which one more unknown operation has taken effect and was helpful.
-
-        An unknown operation is helpful if it enables an open operation that is impossible in `before`.
-        """
+        """Yield the successors of `before` in which a write of unknown outcome unblocks a running operation."""
         pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
         blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
         if blocked:
@@ -441,7 +439,7 @@ class LinearizationSearch:
     def _unknown_steps(
         self, before: SearchConfiguration, blocked: Sequence[Effect] = ()
     ) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations in which one more unknown operation has taken effect.
+        """Yield the successors of `before` in which one more operation of unknown outcome has taken effect.
 
         If `blocked` is given, yield only the configurations in which at least one of those effects is possible.
         """
@@ -487,7 +485,7 @@ def bits_of(number: int) -> Iterator[int]:
 
 
 def opened_operations(known: Sequence[ClientCall]) -> list[int]:
-    """Return, for each position, the set of operations that become open at that position.
+    """Return, for each completion, the set of operations that were invoked since the previous completion.
 
     Each set is encoded as in `SearchConfiguration.pending`. `known` must be sorted by completion.
     """
@@ -501,7 +499,7 @@ def opened_operations(known: Sequence[ClientCall]) -> list[int]:
 
 
 def equal_writes(unknown: Sequence[ClientCall], steps: ModelSteps) -> list[EqualWrites]:
-    """Group unknown operations by their requests. Reads are skipped: without a result, they explain nothing."""
+    """Group identical operations of unknown outcome. Reads are skipped, because they affect nothing."""
     groups: dict[int, EqualWrites] = {}
     for number, call in enumerate(unknown):
         effect = steps.effect(call)

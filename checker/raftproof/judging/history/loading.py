@@ -47,7 +47,7 @@ RECORD_FORMATS = ("json", "jepsen-json")
 
 
 class ValueText(str):
-    """An initial value that is written in the format of its history."""
+    """An initial value as the user typed it, which must still be parsed in the syntax of the history file."""
 
 
 class LoadedHistory(NamedTuple):
@@ -147,7 +147,11 @@ def read_values(
 def with_model(
     blank: ClientHistory, events: Iterable[ClientEvent], format: str, given_model: str | Model | None
 ) -> LoadedHistory:
-    """Add events to a history. By default, the model is that of the format, or else the only one that fits."""
+    """Build a history from `events`, and choose the model to check it against.
+
+    Unless a model is given, the format's default model is used. If that does not support the operations, the model is
+    inferred from them.
+    """
     model = model_of(given_model, format)
     if given_model is not None:
         return LoadedHistory(paired(blank, with_refusals(events, model, blank)), FORMATS[format], model)
@@ -208,7 +212,7 @@ def model_of(model: str | Model | None, format: str) -> Model:
 
 
 def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events, with a result in place of each failure whose reason shows the state of the store."""
+    """Yield the events, turning informative failures such as "key not found" into results that can be checked."""
     results = model.refusals()
     for event in events:
         refusal = refusal_of(event.error) if event.type == "fail" else None
@@ -220,7 +224,7 @@ def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHi
 
 
 def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen: bool) -> Model:
-    """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
+    """Return `model`, set up for checking `history`. Raises FormatError if it does not support an operation."""
     for line, problem in unsupported(model, history):
         if not is_chosen:
             raise unknown_workload(history, model)
@@ -240,9 +244,10 @@ def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen
 
 
 def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
-    """Yield the line and the problem of the first operation that a model does not support.
+    """Yield a line number and an error message for each operation that `model` does not support.
 
-    If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
+    A register may return a list, set or map only if a value of that type was written. Otherwise, the history probably
+    belongs to another workload, such as a bank or a set.
     """
     written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
     if isinstance(model, UnknownStart):
@@ -265,7 +270,7 @@ def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str
 
 
 def require_nothing_ignored(model: Model, call: ClientCall) -> None:
-    """Raise ValueError if an operation has an argument or a result at which the model does not look."""
+    """Raise ValueError if the model would ignore an operation's argument or result, which could hide a bug."""
     function = call.operation.function
     value = call.operation.value
     if function in model.without_value and value is not None:

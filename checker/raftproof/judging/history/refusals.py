@@ -31,7 +31,7 @@ REFUSALS = {
     "insufficient-funds": Refusal.INSUFFICIENT_FUNDS,
     "negative": Refusal.INSUFFICIENT_FUNDS,
 }
-"""Only names with one meaning belong here, because a wrong guess rejects a correct store.
+"""Maps error names to refusals. Add only unambiguous names, because a wrong guess rejects a correct store.
 
 `:conflict` and `:cas-failed` may also mean contention. Jepsen's lock clients answer `:not-held` and `:already-held`
 from their own memory, without asking the store.
@@ -39,7 +39,10 @@ from their own memory, without asking the store.
 
 
 def refusal_of(error: Any) -> Refusal | None:
-    """Return the refusal that an error names: as a whole, at the start of a list, or as a value of a map."""
+    """Return the refusal that `error` stands for, or None if it is unknown or ambiguous.
+
+    `error` may be a name, a list that starts with a name, or a map with a name among its values.
+    """
     error = to_hashable(error)
     match error:
         case tuple():

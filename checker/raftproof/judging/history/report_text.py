@@ -82,7 +82,7 @@ def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
 
 
 def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ...]:
-    """Return the open condition of a search that has stopped at a limit, or nothing if all parts are decided."""
+    """Describe the limit that stopped the search, as a tuple of one sentence. The tuple is empty if none did."""
     inconclusive = [verdict for verdict in judged if verdict.found.linearizable is None]
     if not inconclusive:
         return ()
@@ -98,7 +98,7 @@ def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ..
 
 
 def keys_text(part: HistoryPart) -> str:
-    """Return the names of a part's keys; "" for a store without keys, or all of them."""
+    """Return text such as "keys 1, 2" for a part of a history, or "" if the part covers the whole store."""
     if part.keys in ((), (None,)):
         return ""
     names = [text_of(key) for key in part.keys[:MAX_KEYS]]
@@ -126,12 +126,12 @@ class ContradictionDetails:
     """The evidence that a history has no linearization.
 
     Attributes:
-        is_first: Whether no earlier event is impossible. False if a limit was reached before that was known.
-        configurations: How many the search has tried; None if no search was needed.
-        outcomes: The outcomes that contradict each other.
-        is_minimal: Whether it is known that none of them can be omitted.
-        longest_order_length: The number of operations in the longest order that was found.
-        longest_order: The last of these operations.
+        is_first: Whether the rejected event is known to be the first impossible event.
+        configurations: How many search states were visited, or None if no search was needed.
+        outcomes: The operations whose results contradict each other.
+        is_minimal: Whether every one of these results is known to be needed for the contradiction.
+        longest_order_length: The number of operations in the longest valid order that was found.
+        longest_order: The last few operations of that order.
     """
 
     is_first: bool
@@ -173,11 +173,11 @@ class HistoryDetails(Details):
         operations: The number of all operations.
         succeeded: The operations that were neither refused nor failed nor timed out.
         keys: The number of keys that were searched.
-        judged_together: Why the keys could not be judged apart; "" if they could.
+        judged_together: Why the keys could not be checked separately; "" if they could.
         groups: The number of groups of keys that were searched separately.
-        largest_group: The number of operations in the largest of them.
+        largest_group: The number of operations in the largest group.
         inconclusive_groups: The groups whose search has reached a limit.
-        configurations: Those of all searches together.
+        configurations: The total number of search states that were visited.
         unknown: The operations whose outcome is unknown.
         unfinished: The operations with an unknown outcome that never completed.
         failed: The operations that had no effect.
@@ -295,7 +295,10 @@ def contradiction_details(explanation: HistoryExplanation) -> ContradictionDetai
 
 
 def needed_lines(explanation: HistoryExplanation) -> tuple[str, ...]:
-    """Return the lines of a contradiction. Of a large one, the end says most: it has the impossible operation."""
+    """Return one report line for each operation in a counterexample.
+
+    A long counterexample is cut down to the impossible operation and the operations just before it.
+    """
     total = len(explanation.needed)
     if total <= MAX_OPERATIONS:
         return call_lines(explanation.needed)
@@ -308,13 +311,16 @@ def needed_lines(explanation: HistoryExplanation) -> tuple[str, ...]:
 
 
 def transaction_names(anomaly: Anomaly) -> dict[ClientCall, str]:
-    """Name the transactions T1, T2, ... in the order of their invocations. Their lines need not be unique."""
+    """Name the transactions T1, T2, ... in order of invocation, because line numbers may not be unique."""
     in_order = sorted(anomaly.calls, key=lambda call: call.invoked)
     return {call: f"T{number}" for number, call in enumerate(in_order, 1)}
 
 
 def anomaly_lines(anomaly: Anomaly) -> tuple[str, ...]:
-    """Return the operations of an anomaly; for cycles all of them, because the dependencies refer to their names."""
+    """Return one report line for each operation in an anomaly.
+
+    A long list is cut short, unless the anomaly has dependency cycles, which refer to the operations by name.
+    """
     if not anomaly.cycles:
         return call_lines(anomaly.calls)
     return tuple(f"{name} = {call_line(call)}" for call, name in transaction_names(anomaly).items())

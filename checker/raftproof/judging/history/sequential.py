@@ -16,11 +16,17 @@ from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import StepCounter
 
 PROCESSES_PER_STEP = 16
-"""A configuration counts once more for this many processes and parts, because it is that much larger."""
+"""Large search states cost more: one extra step of the budget for every this many processes and key groups."""
 
 
 class SequentialConfiguration(NamedTuple):
-    """A configuration: the operations that have taken effect, with a result and in each queue; each part's state."""
+    """One state of the search for a sequentially consistent order.
+
+    Attributes:
+        known: How many operations with a known result have taken effect.
+        done: For each `CallQueue`, how many of its operations have taken effect.
+        states: The number of the model's state for each group of keys.
+    """
 
     known: int
     done: tuple[int, ...]
@@ -28,9 +34,10 @@ class SequentialConfiguration(NamedTuple):
 
 
 class CallQueue(NamedTuple):
-    """The operations with a result of one process; or one of unknown outcome, which may follow `after`.
+    """Operations that must take effect in order, usually the completed operations of one process.
 
-    `after` is a queue, and the number of its operations that come first.
+    An operation of unknown outcome gets a queue of its own, because it may take effect late or never. Its `after` is a
+    pair (queue, count): it must wait for the first `count` operations in its process's queue.
     """
 
     calls: list[ClientCall]
@@ -54,7 +61,7 @@ def queues_of(calls: Sequence[ClientCall], steps: ModelSteps) -> list[CallQueue]
 
 
 class SequentialSearch:
-    """One search of all parts."""
+    """Searches for a sequentially consistent order of a history, across all of its keys."""
 
     def __init__(self, parts: Sequence[HistoryPart], steps: ModelSteps) -> None:
         self._part_of = {call.number: number for number, part in enumerate(parts) for call in part.calls}
@@ -65,7 +72,7 @@ class SequentialSearch:
         self._start = SequentialConfiguration(0, (0,) * len(self._queues), (INITIAL_STATE,) * len(parts))
 
     def anomaly(self, count: StepCounter) -> Anomaly | None:
-        """Return None if there is an order. Otherwise, return the operations at which a longest order ends."""
+        """Run the search. Return None if it finds an order, or else an anomaly that shows where it got stuck."""
         furthest = self._start
         size = 1 + (len(furthest.done) + len(furthest.states)) // PROCESSES_PER_STEP
         seen = set()
@@ -87,7 +94,7 @@ class SequentialSearch:
         return Anomaly("no-sequential-order", reason, blocked)
 
     def _waiting(self, now: SequentialConfiguration) -> list[tuple[ClientCall, int]]:
-        """Return the next operation of each queue, with the queue's number."""
+        """Return the operations that may take effect next, each with the number of its queue."""
         return [
             (queue.calls[done], number)
             for number, (queue, done) in enumerate(zip(self._queues, now.done, strict=True))

@@ -1,15 +1,15 @@
-"""Shrink a rejected history to a few operations that contradict each other.
+"""Shrink a rejected history to a small counterexample: a few operations whose results contradict each other.
 
-Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be impossible
-for that reason alone.) A set of operations is a *contradiction* if the search rejects the history with their outcomes
-only. Guesses decide which sets are tried, but only the search decides whether a set is a contradiction.
+Shrinking never removes an operation, because removing a write would make every read of its value impossible. It only
+forgets results, as if the operations had timed out. Heuristics choose which results to keep, and the search then
+decides whether the history is still rejected.
 
-A search with many outcomes is as hard as the whole history, and the step budget allows only a few such searches. So
-`grown` first builds a contradiction from the impossible operation upwards, with cheap searches. Then `reduced` takes
-out what is not needed.
+A search with many results is as hard as the whole history, and the budget allows only a few such searches. So `grown`
+first builds a counterexample up from the impossible operation, using cheap searches. Then `reduced` removes what is not
+needed.
 
-Some contradictions are large by nature. A write with a forgotten outcome may take effect at any later time, so the
-contradiction of a stale read includes every earlier write of its value.
+Some counterexamples are large by nature. A write with a forgotten result may take effect at any later time, so the
+counterexample for a stale read includes every earlier write of its value.
 """
 
 from collections.abc import Hashable, Iterable
@@ -25,20 +25,20 @@ from raftproof.judging.history.models.unknown_start import UnknownKeyValue, Unkn
 from raftproof.judging.history.values import distinct, same
 
 REQUESTS_PER_STEP = 32
-"""A configuration tries each request of unknown outcome, so it counts as a step for each group of this size."""
+"""How many requests of unknown outcome the search may try in one state for the cost of one budget step."""
 
 MAX_SHORT_OUTCOMES = 16
-"""With more outcomes than this, a `RepeatingSearch` is unlikely to decide, so it is not tried."""
+"""The largest candidate counterexample for which a `RepeatingSearch` is tried. It rarely decides larger ones."""
 
 MAX_STALE_STEPS = 10_000
-"""Limit for reducing the contradiction of a stale read. It usually needs most writes of the stale value."""
+"""The small budget for shrinking the counterexample of a stale read, which usually cannot get much shorter."""
 
 Numbers = frozenset[int]
 """A set of operations, by `ClientCall.number`."""
 
 
 def explain(impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> HistoryExplanation:
-    """Return an explanation with its `needed` operations: a contradiction, as small as the searcher's steps allow."""
+    """Shrink a violation as far as the budget allows, and return `impossible` with the counterexample in `needed`."""
     shrinker = HistoryShrinker(impossible, model, searcher)
     needed = shrinker.grown()
     if shrinker.is_stale_read:
@@ -66,7 +66,7 @@ def written_value(call: ClientCall) -> Any:
 
 
 class HistoryShrinker:
-    """Tries sets of outcomes of the history up to its impossible event.
+    """Searches for a small set of operations whose results alone make a history non-linearizable.
 
     `has_reached_limit` is set when `reduced` keeps an operation only because of a limit.
     """
@@ -95,13 +95,13 @@ class HistoryShrinker:
         return [call for call in self._known if call.number in numbers]
 
     def grown(self) -> Numbers:
-        """Return a contradiction: add outcomes to the impossible one until the search rejects them.
+        """Build a counterexample, by adding results to the impossible operation until the search rejects them.
 
-        A linearization shows what is missing. If it uses forgotten writes, it may have moved them out of their time, so
-        their outcomes are added. If not, it has skipped something, such as the write that makes a read stale. Then the
-        nearest operations are added, twice as many each time.
+        Whenever the search still finds a linearization, that order suggests what to add. If it uses writes whose
+        results were forgotten, those results are restored. Otherwise, the operations nearest to the impossible one are
+        added, twice as many each time.
 
-        At a limit, the answer is all outcomes, which are known to be a contradiction.
+        If the budget runs out, return all operations, which are known to be a counterexample.
         """
         everything = numbers_of(self._known)
         # Those that precede the impossible operation force an order. With many clients, they are not the latest ones.
@@ -132,10 +132,10 @@ class HistoryShrinker:
         return everything
 
     def reduced(self, needed: Numbers, candidates: list[ClientCall]) -> Numbers:
-        """Return a contradiction without the candidates that it does not need.
+        """Remove as many `candidates` as possible from the counterexample `needed`, and return what remains.
 
-        They are tried in chunks of halving sizes, the oldest first. An operation that is needed in a larger set is
-        needed in each subset, so every single operation is tried only once.
+        Candidates are removed in chunks, oldest first, and the chunk size is halved after each pass. One pass over
+        single operations is enough, because a necessary operation stays necessary when others are removed.
         """
         chunk_size = len(candidates)
         while chunk_size:
@@ -154,7 +154,7 @@ class HistoryShrinker:
         return needed
 
     def search(self, kept: Numbers) -> SearchResult:
-        """Search the history with only these outcomes."""
+        """Search for a linearization, treating every operation that is not in `kept` as if it had timed out."""
         # No state needs to occur twice between two outcomes, so one copy of an overwriting request for each outcome is
         # enough. The earliest copies can take effect whenever later ones can.
         copies = len(kept) if self._only_overwrites else None

@@ -1,9 +1,9 @@
 """Decide linearizability without a search, for a register to which no value is written twice.
 
-A write and the reads of its value are a *group*; a linearization keeps them together. One group must precede
-another if its first completion is before the other's last invocation. If no two groups must precede each other, the
-sum of these two positions sorts them (Gibbons and Korach, "Testing Shared Memories", 1997). Checking a history
-therefore takes n log n steps.
+Each write is grouped with the reads of its value, because a linearization must keep them together. One group must
+precede another if its first completion is before the other's last invocation. If a valid order of the groups exists,
+sorting them by the sum of these two positions finds it (Gibbons and Korach, "Testing Shared Memories", 1997). Checking
+a history therefore takes n log n steps.
 """
 
 import math
@@ -15,12 +15,12 @@ from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.values import distinct
 
 BEFORE_ALL = -(2**62)
-"""The position of the initial value's write. Stale reads have negative positions, too."""
+"""The position of the imaginary write of the initial value. It precedes even the backdated stale reads."""
 
 
 @dataclass(slots=True)
 class ValueGroup:
-    """A write, if it is not the initial value's, and its reads in the order of their invocations."""
+    """The write of one value, followed by all reads that returned the value. The initial value has only reads."""
 
     first_completion: float
     last_invocation: int
@@ -28,7 +28,10 @@ class ValueGroup:
 
 
 class UniqueValues:
-    """The reads and writes of a register, in the order of their invocations. `first` is its initial value."""
+    """Checks a register's history without a search, provided that no value is written twice (`are_unique`).
+
+    `first` is the initial value. `writes` and `reads` must be in order of invocation.
+    """
 
     def __init__(self, first: Hashable, writes: Sequence[ClientCall], reads: Sequence[ClientCall]) -> None:
         self._first = distinct(first)
@@ -37,7 +40,7 @@ class UniqueValues:
         self.are_unique = len(self._writes) == len(writes) and self._first not in self._writes
 
     def linearization(self, until: float = math.inf) -> list[ClientCall] | None:
-        """Return an order for the history up to a position; None if there is none."""
+        """Return a linearization of the history up to the position `until`, or None if there is none."""
         groups = {self._first: ValueGroup(BEFORE_ALL, BEFORE_ALL)}
         for value, write in self._writes.items():
             is_known = write.completed is not None and write.completed <= until
@@ -64,6 +67,6 @@ class UniqueValues:
         return order
 
     def first_impossible(self) -> ClientCall:
-        """Return the first read after whose completion there is no linearization. There must be one."""
+        """Return the first read that makes the history non-linearizable. Call this only for a rejected history."""
         reads = sorted((read for _, read in self._reads), key=lambda read: read.end)
         return reads[bisect_left(reads, True, key=lambda read: self.linearization(read.end) is None)]

@@ -48,16 +48,17 @@ class ResultAtRevision:
 COLLECTIONS = (tuple, frozenset, MappingItems)
 
 SCALARS = frozenset({int, str, float, type(None), Name})
-"""Types whose values never equal one of another meaning."""
+"""The types whose values can be hashed and compared as they are. `bool` is excluded, because True equals 1."""
 
 MAX_LEVELS = 100
-"""Values may be nested this deeply."""
+"""The maximum nesting depth of a value."""
 
 
 def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
-    """Return a number with a fraction or an exponent: a float, unless that would lose digits. Raises ValueError.
+    """Parse a decimal number as a float, or as a Decimal if a float would lose digits. Raises ValueError.
 
-    If it `may_be_double`, the 17 digits with which C prints a double are that double: 0.10000000000000001 is 0.1.
+    With `may_be_double`, a double that was printed with 17 digits also becomes a float, so 0.10000000000000001 equals
+    0.1.
     """
     try:
         exact = Decimal(text)
@@ -69,7 +70,7 @@ def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
 
 
 def json_object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
-    """Return a JSON object. Raises ValueError for a duplicate key, of which decoders keep only the last value."""
+    """Build a dict from the pairs of a JSON object, but raise ValueError instead of dropping a duplicate key."""
     fields = dict(pairs)
     if len(fields) < len(pairs):
         key, _ = Counter(key for key, _ in pairs).most_common(1)[0]
@@ -78,7 +79,10 @@ def json_object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:
-    """Return a value as a hashable one. Raises ValueError if that is impossible, or for more than `levels` levels."""
+    """Convert a value to a hashable form, for example lists to tuples.
+
+    Raises ValueError if that is impossible, or if the value is nested more than `levels` deep.
+    """
     if not levels:
         raise ValueError(f"a value is nested more than {MAX_LEVELS} levels deep")
     if type(value) in SCALARS:
@@ -107,7 +111,7 @@ def from_hashable(value: Any) -> Any:
 
 
 def distinct(value: Any) -> Hashable:
-    """Return a key that is equal only for equal values of the same type: in Python, True equals 1."""
+    """Return a dictionary key for `value` that keeps True apart from 1 and False from 0, even in nested values."""
     if type(value) in SCALARS:
         return value  # type: ignore[no-any-return]
     match value:
@@ -125,7 +129,7 @@ def distinct(value: Any) -> Hashable:
 
 
 def distinct_items(items: tuple[Any, ...]) -> tuple[Hashable, ...]:
-    """Return the `distinct` form of each item. Most lists have only numbers, and need no copy."""
+    """Apply `distinct` to each item. A tuple of simple values is returned as it is, which saves a copy."""
     return items if SCALARS.issuperset(map(type, items)) else tuple(map(distinct, items))
 
 
@@ -142,7 +146,7 @@ def name_of(value: Any) -> str | None:
 
 
 def short_text(value: Any, most: int = 200) -> str:
-    """Return a value as text, without the middle of a long one."""
+    """Format a value as text, cutting out the middle if it is longer than `most` characters."""
     text = text_of(value)
     return text if len(text) <= most else f"{text[: most // 2]} ... {text[-most // 2 :]}"
 

@@ -106,7 +106,7 @@ class RecordedWatch:
 
     @cached_property
     def revisions(self) -> range:
-        """The revisions whose events must all have arrived. A watch may end at any time, so later ones need not."""
+        """The revisions for which this watch must have received every event: from its start to its last response."""
         if not self.batches:
             return range(0)
         first = self.batches[0]
@@ -115,7 +115,7 @@ class RecordedWatch:
 
 
 class WatchDelivery(NamedTuple):
-    """An event as one watch received it; without an `event`, a progress notification."""
+    """One event as a particular watch received it. If `event` is None, it is a progress notification."""
 
     watch: RecordedWatch
     batch: WatchBatch

@@ -89,8 +89,8 @@ class RunEvent(Struct, frozen=True, gc=False):
 
     kind: Literal[
         "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "watch", "recover",
-        "liveness_test_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply", "snapshot",
-        "restore", "call", "deliver", "reply", "return", "saved", "state", "unreadable",
+        "liveness_test_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply",
+        "snapshot", "restore", "call", "deliver", "reply", "return", "saved", "state", "unreadable",
     ]  # fmt: skip
     time: int = 0
     age: int = 0

@@ -3,7 +3,7 @@
 A trace does not show losses, so a message stays here until it arrives, or until too many messages accumulate and it is
 the oldest.
 
-Each message is stored with its *content*: facts that the sender knew and the message's fields do not show, such as the
+Each message is stored with its `Content`: facts that the sender knew and the message's fields do not show, such as the
 entries in a snapshot. The validator gets the content back when the message arrives.
 
 `raftproof.model.networks` implements the same three kinds for the model checker, which must never forget a message.

@@ -1,4 +1,4 @@
-"""Readers for the file formats of histories.
+"""Readers for the file formats of histories. Read `json_lines` first, which defines our own format.
 
 To add a format:
 

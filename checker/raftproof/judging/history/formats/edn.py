@@ -35,7 +35,7 @@ TOKEN = re.compile(
 PLAIN_ATOM = r"(?::[A-Za-z][A-Za-z0-9?_-]*+|-?[1-9][0-9]{0,17}+|0|nil|true|false)(?![^ ,\[\]}])"
 PLAIN_LINE = re.compile(rf"(?:#jepsen\.history\.Op)?\{{((?:[ ,\[\]]++|{PLAIN_ATOM})*+)\}} *")
 PLAIN_TOKEN = re.compile(r"\[[^\[\]]*\]|[\[\]]|[^ ,\[\]]+")
-"""A vector without nested ones is one token, because the same few occur again and again."""
+"""Splits a simple line into tokens. A flat vector is a single token, so that its parsed value can be cached."""
 
 STRING_END = re.compile(r'(?:[^"\\]|\\.)*+"')
 INTEGER = re.compile(r"[+-]?(?:0|[1-9]\d{0,399})N?")
@@ -48,7 +48,10 @@ TAG = Name("#")
 
 
 class Token(NamedTuple):
-    """`kind` is the name of a group in TOKEN. A plain map is one token, with its `value`."""
+    """One token of EDN, whose `kind` names a group in the pattern `TOKEN`.
+
+    A map that `plain_map` has already parsed is a single token, with the map in `value`.
+    """
 
     kind: str
     text: str
@@ -56,7 +59,7 @@ class Token(NamedTuple):
 
 
 class PlainMap(dict[Hashable, Hashable]):
-    """A map of keywords, whole numbers and vectors. Its values are hashable as they are."""
+    """A simple EDN map, such as one of keywords, integers and vectors, whose values are already hashable."""
 
 
 keyword = lru_cache(maxsize=1024)(Name)
@@ -72,7 +75,10 @@ def plain_value(token: str) -> Hashable:
 
 
 def plain_map(line: str) -> PlainMap | None:
-    """Return the map on a line, five times as fast as token by token; None if it is not plain, or invalid."""
+    """Parse a line that holds one simple map, or return None if the line needs the general parser.
+
+    This fast path is five times as fast as parsing token by token.
+    """
     found = PLAIN_LINE.fullmatch(line)
     if not found:
         return None
@@ -154,7 +160,7 @@ class EdnReader:
         raise self._lines.error("a string is not closed")
 
     def _next(self, depth: int) -> Token | None:
-        """Return the next token after the values that #_ discards."""
+        """Return the next token, skipping any values that are commented out with `#_`."""
         discarded = 0
         while (token := next(self._tokens, None)) is not None or discarded:
             if token is not None and token.kind == "discard":

@@ -41,7 +41,7 @@ def history_file(run: Path, format: str | None) -> Path:
 
 
 def unread_files(run: Path) -> list[OpenCondition]:
-    """Return an open condition if a run's folder contains further histories that were not checked."""
+    """Return a warning if a run's folder contains other history files, which the checker does not read."""
     own_files = [*history_files(run), *run.glob("results.*"), *run.glob("test.*")]
     unread = []
     for folder, subfolders, names in os.walk(run):
@@ -63,9 +63,9 @@ def is_run(folder: Path) -> bool:
 
 
 def find_runs(source: str) -> list[str]:
-    """Return the runs at any depth of a folder, and the history files outside of these runs, sorted by name.
+    """Find everything to check under the folder `source`: folders of test runs, and history files outside them.
 
-    Anything but a folder with runs or history files is returned as the only item.
+    The paths are sorted. If `source` is not a folder, or contains neither, the result is `[source]`.
     """
     if source == "-" or not os.path.isdir(source):
         return [source]

@@ -83,10 +83,10 @@ WITH_VALUES = frozenset({"write", "put", "append", "cas", "add", "enqueue", "tra
 """Functions whose request has a value."""
 
 FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index", "final?"})
-"""The keys of an event that matter."""
+"""The fields of a Jepsen event that the checker uses."""
 
 ANNOTATIONS = frozenset({"node", "debug", "latency", "client", "thread"})
-"""Keys that describe the circumstances of an operation. The report names any other unknown key of an :ok."""
+"""Fields that are safe to ignore silently. Any other unknown field of an :ok event is mentioned in the report."""
 
 Fields = dict[str | None, Any]
 
@@ -98,7 +98,7 @@ JSON = json.JSONDecoder(
 
 
 class Located(NamedTuple):
-    """A value of a file that should be an event, and its line."""
+    """A parsed value that should be an event, with its line number in the file."""
 
     line: int
     item: Any
@@ -143,7 +143,7 @@ def register_event(lines: Lines, process: int, kind: EventType, function: str, t
 
 
 def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a history in EDN, and count others, such as those of Jepsen's nemesis.
+    """Yield the client events of an EDN history. Other events, such as those of the nemesis, are only counted.
 
     Raises FormatError, with the line, for an invalid event.
     """
@@ -152,12 +152,12 @@ def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
 
 
 def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
+    """Yield the events of a Jepsen history in JSON, which is a series of objects or an array of objects."""
     return events_of(lines, history, json_items(lines, history))
 
 
 def json_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
-    """Yield the objects one by one. Decoding the whole array at once would lose their lines."""
+    """Yield each JSON object in the file with its line number, which decoding the whole array would lose."""
     line = max(1, lines.number)  # empty lines at the start are already read
     text = "\n".join(lines).rstrip()
     start = 0
@@ -224,7 +224,10 @@ def may_be_event(line: str) -> bool:
 
 
 def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_event_line: int) -> None:
-    """Record the numbers of the skipped lines. Only a line that may be an event is an open condition."""
+    """Add a note about the lines that the parser skipped. `skipped` maps their line numbers to their text.
+
+    If a skipped line looks like an event, the verdict becomes inconclusive, unless the user allows that.
+    """
     # Before the last event, an indented line cannot belong to Jepsen's analysis.
     suspects = [
         number for number, line in skipped.items() if may_be_event(line.lstrip() if number < last_event_line else line)
@@ -238,7 +241,7 @@ def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_
 
 
 def error_column(event: str) -> Hashable:
-    """Return the fifth column of an event whose columns are separated by tabs. It is not always EDN."""
+    """Return the error in the fifth column of a tab-separated event, parsed as EDN if possible."""
     text = "\t".join(event.split("\t")[4:]).strip()
     try:
         return edn_value(text) if text.startswith((":", "[", "{", '"')) else text
@@ -247,7 +250,7 @@ def error_column(event: str) -> Hashable:
 
 
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
-    """Yield the events in Jepsen's maps, which are given with their lines."""
+    """Convert Jepsen's event maps into client events, separating their keys, arguments and results."""
     # All events are read first, because only a later one may show whether the values are pairs.
     unknown = UnknownFields()
     recorded = list(client_events(lines, history, items))
@@ -285,7 +288,10 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
 def client_events(
     lines: Lines, history: ClientHistory, items: Iterable[Located]
 ) -> Iterator[tuple[ClientEvent, Fields]]:
-    """Yield the events of clients with their fields, and record the ignored processes as an open condition."""
+    """Yield each client event together with its raw fields.
+
+    Events of other processes are skipped. Unless they come from the nemesis, a warning is added to `history`.
+    """
     for line, fields in indexed(lines, items):
         if event := edn_event(lines, history, line, fields):
             yield event, fields
@@ -297,7 +303,10 @@ def client_events(
 
 
 def rename_transactions(events: Sequence[ClientEvent]) -> None:
-    """If all requests are lists of steps such as [:r key nil], they are transactions: Elle ignores their :f."""
+    """Rename all operations to "txn" if every request is a list of steps such as [:r key nil].
+
+    Elle ignores the :f of a transaction, so tests may use any name for it.
+    """
 
     def is_step(step: Any) -> bool:
         return isinstance(step, tuple) and len(step) in (2, 3) and name_of(step[0]) in ("r", "w", "append")
@@ -312,7 +321,7 @@ def rename_transactions(events: Sequence[ClientEvent]) -> None:
 
 
 def require_processes(lines: Lines, history: ClientHistory, events: Sequence[ClientEvent]) -> None:
-    """Without any :process, there is one client. Raises FormatError if only some events lack it."""
+    """Assign all events to one client if none has a :process. Raises FormatError if only some have one."""
     nameless = [event for event in events if event.process is None]
     if len(events) > len(nameless) > 0:
         raise lines.error("this event has no :process, but others have one", nameless[0].line)
@@ -323,9 +332,10 @@ def require_processes(lines: Lines, history: ClientHistory, events: Sequence[Cli
 
 
 def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterator[ClientEvent]:
-    """Add each invocation as early as it can have been. So no order in real time is invented.
+    """Add the missing invocations to a history that records only completions.
 
-    Only a final read is known to have begun late. Raises FormatError if a completion does not show its request.
+    Each invocation is placed as early as possible, so that no real-time order is invented. Only final reads are known
+    to have begun late. Raises FormatError if a completion does not show what was requested.
     """
     start = min((event.time for event in completions if event.time is not None), default=None)
     following: dict[Hashable, deque[ClientEvent]] = {}
@@ -348,7 +358,7 @@ def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterat
 
 
 def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a log of Porcupine: EDN whose keys and values are strings."""
+    """Yield the events of a Porcupine log, which is EDN with strings as keys and values."""
 
     def events() -> Iterator[ClientEvent]:
         while found := PORCUPINE_LINE.fullmatch(lines.peek()):  # ten times as fast as the reader of EDN
@@ -369,7 +379,7 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
 
 
 def indexed(lines: Lines, items: Iterable[Located]) -> Iterator[tuple[int, Fields]]:
-    """Yield the fields of events with their lines. Raises FormatError if their :index goes back."""
+    """Yield the line number and the fields of each event. Raises FormatError if the :index ever decreases."""
     latest = None
     for line, item in items:
         fields = fields_of(lines, line, item)
@@ -395,7 +405,7 @@ def fields_of(lines: Lines, line: int, item: Any) -> Fields:
 
 
 def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -> ClientEvent | None:
-    """Return the event in a map, with its :value unchanged. None if it is not from a client."""
+    """Build an event from its fields, without interpreting its :value yet. Return None unless it is a client's."""
     value = fields.get("value")
     has_steps = isinstance(value, tuple) and all(isinstance(step, tuple) for step in value)
     if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
@@ -444,7 +454,7 @@ def are_independent(events: Sequence[ClientEvent]) -> bool:
 
 
 def shows_keys(event: ClientEvent) -> bool | None:
-    """Return whether the values of a history are pairs [key value]; None if this event does not show it."""
+    """Infer from one event whether the history's values are [key value] pairs. Return None if it gives no clue."""
     value: Any = event.value
     if event.function in (*READS, "acquire", "release"):
         if not is_pair(value):
@@ -458,7 +468,10 @@ def shows_keys(event: ClientEvent) -> bool | None:
 
 
 def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
-    """Return an event after moving the result, or the reason of a failure, out of its value."""
+    """Move the result or the error of an event from `value` into its proper field, and return the event.
+
+    Jepsen uses :value for arguments, results and errors alike.
+    """
     is_request = event.function == "cas" and is_pair(event.value)
     if event.type == "fail" and not is_request and refusal_of(event.value) and not refusal_of(event.error):
         event.error = event.value

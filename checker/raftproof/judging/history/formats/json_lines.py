@@ -22,7 +22,7 @@ from raftproof.judging.history.values import ResultAtRevision, from_hashable, js
 READS = frozenset({"read", "get", "list", "range"})
 
 TAKES = frozenset({"dequeue", "drain"})
-"""Like reads, their ok needs a result."""
+"""The operations that remove elements from a queue. Their "ok" events must have a result."""
 
 
 class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -47,7 +47,7 @@ class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class AnnotatedEvent(JsonEvent, forbid_unknown_fields=False):
-    """An event as it is read. A completion may have additional fields, such as a retry count."""
+    """The variant of `JsonEvent` used for parsing, which tolerates extra fields such as a retry count."""
 
 
 class JsonHeader(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -62,7 +62,7 @@ HEADER = msgspec.json.Decoder(JsonHeader, float_hook=number_of)
 VALUE = msgspec.json.Decoder(float_hook=number_of)
 
 EXACT = json.JSONDecoder(object_pairs_hook=json_object, parse_float=Decimal)
-"""A second pass for what msgspec loses: unknown fields, duplicate keys, and the nanoseconds of a time."""
+"""A second decoder, which detects what msgspec drops: unknown fields, duplicate keys and exact timestamps."""
 
 
 def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
@@ -113,7 +113,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
 
 def fault_of(read: JsonEvent) -> str:
-    """Return which field of an event is missing or unexpected; "" if none is."""
+    """Return an error message if an event has a missing or misplaced field, and otherwise ""."""
     if read.type != "ok" and (read.result not in (None, msgspec.UNSET) or read.revision is not None):
         return f"unexpected result or revision in {read.type}: only ok has them"
     if read.type == "ok" and read.f in READS | TAKES and read.result is msgspec.UNSET:
@@ -142,5 +142,5 @@ def json_text(value: Hashable) -> str:
 
 
 def event_line(event: JsonEvent) -> bytes:
-    """Return the line of an event, for programs that write histories."""
+    """Encode an event as one line of JSON, for programs that write histories."""
     return msgspec.json.encode(event) + b"\n"

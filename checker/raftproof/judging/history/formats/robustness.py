@@ -34,15 +34,15 @@ ASSUMPTIONS = (
 
 
 class GoStruct(msgspec.Struct, rename="pascal", frozen=True, gc=False):
-    """A part of a response. Newer versions of the tests add fields about the servers."""
+    """The base class for the JSON objects in a report. Unknown fields are ignored, because newer tests add some."""
 
 
 class GoRequest(GoStruct, forbid_unknown_fields=True, frozen=True):
-    """A part of a request. An unknown field could change its meaning."""
+    """The base class for the parts of a request. Unknown fields are errors, because they could change its meaning."""
 
 
 class ValueOrHash(GoRequest, frozen=True):
-    """A value; of a long one only the hash."""
+    """A stored value. For a long value, the report records only a hash."""
 
     value: str = ""
     hash: int = 0
@@ -52,7 +52,7 @@ class ValueOrHash(GoRequest, frozen=True):
 
 
 class GoRange(GoRequest, frozen=True):
-    """One key, or those from `start` to before `end`; at a `revision`, unless that is 0."""
+    """A read of the key `start`, or of the range [start, end). A `revision` of 0 means the latest revision."""
 
     start: str = ""
     end: str = ""
@@ -71,7 +71,7 @@ class GoKey(GoRequest, frozen=True):
 
 
 class GoCondition(GoRequest, frozen=True):
-    """A key must have this version; if that is 0, this mod_revision."""
+    """A condition of a transaction. It tests the key's version, or its mod_revision if `expected_version` is 0."""
 
     key: str
     expected_revision: int = 0
@@ -88,7 +88,7 @@ class GoInnerRequest(GoRequest, frozen=True):
 
 
 class GoTransaction(GoRequest, frozen=True):
-    """Each put and each deletion is one, too."""
+    """A transaction request. The reports also record single puts and deletes as transactions."""
 
     conditions: list[GoCondition] | None = None
     operations_on_success: list[GoInnerRequest] | None = None
@@ -116,7 +116,7 @@ class GoRecord(GoStruct, frozen=True):
     version: int = 0
 
     def fields(self) -> dict[str, Any]:
-        """Older reports have no versions."""
+        """Return the record in the format of the etcd model, omitting any numbers that the report lacks."""
         numbers = {"mod_revision": self.mod_revision, "version": self.version}
         return {"value": self.value.document(), **{name: number for name, number in numbers.items() if number}}
 
@@ -137,7 +137,7 @@ class GoTransactionResult(GoStruct, frozen=True):
 
 
 class GoOutput(GoStruct, frozen=True):
-    """A response. After an `error`, the outcome is unknown; a `client_error` is a refusal."""
+    """A response. `error` means that the outcome is unknown, and `client_error` that etcd refused the request."""
 
     txn: GoTransactionResult | None = None
     range: GoResult | None = None
@@ -169,7 +169,7 @@ class GoWatchEvent(GoStruct, frozen=True):
 
 
 class GoWatchResponse(GoStruct, frozen=True):
-    """Events that have arrived together, a progress notification, or neither if the watch was cancelled."""
+    """One response of a watch: a batch of events, a progress notification, or an empty cancellation."""
 
     events: list[GoWatchEvent] | None = None
     is_progress_notify: bool = False
@@ -195,7 +195,10 @@ class GoWatch(GoStruct, frozen=True):
 
 
 class TimedEvents(NamedTuple):
-    """Events at one time. At equal times, invocations come first: that claims the least about the order."""
+    """Events that share a timestamp, in a form that can be sorted.
+
+    On a tie, invocations sort before completions, so that the operations count as concurrent.
+    """
 
     time: int
     is_completion: bool
@@ -207,7 +210,7 @@ def is_report(path: str | Path) -> bool:
 
 
 def refuse_one_file(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Raises FormatError: one client's file lacks the writes of the others."""
+    """Raise FormatError, because one client's file cannot be checked without the other clients' writes."""
     raise lines.error(
         "expected the whole report of the robustness test: the folder that has client-1, client-2, ...", 0
     )
@@ -269,7 +272,7 @@ def read_watches(folder: Path, times: Sequence[int]) -> Iterator[RecordedWatch]:
 
 
 def objects_in(file: Path, kind: type[T]) -> Iterator[tuple[int, T]]:
-    """Yield each object of a file with its first line."""
+    """Decode each JSON object in `file` as a `kind`, and yield it with the number of its first line."""
     with open_lines(str(file)) as lines:
         text = "\n".join(lines)
     decoder = json.JSONDecoder()
@@ -289,7 +292,7 @@ def objects_in(file: Path, kind: type[T]) -> Iterator[tuple[int, T]]:
 
 
 def events_of(process: str, line: int, recorded: GoOperation) -> Iterator[TimedEvents]:
-    """Raises ValueError if an operation is invalid."""
+    """Convert a recorded operation into its invocation and completion. Raises ValueError if it is invalid."""
     request, output = recorded.input, recorded.output
     is_known = not (output.error or output.persisted or output.partial_response)
     operation, result = operation_of(request, output if is_known else None)
@@ -315,7 +318,7 @@ def events_of(process: str, line: int, recorded: GoOperation) -> Iterator[TimedE
 
 
 def operation_of(request: GoInput, output: GoOutput | None) -> tuple[Operation, Any]:
-    """Return a request and its result in the forms of the model `etcd`. Without an output, the result is None."""
+    """Translate a request and its response for the etcd model. The result is None if `output` is None."""
     match request:
         case GoInput(type="range", range=GoRange() as wanted):
             if output and not (output.range or output.client_error):

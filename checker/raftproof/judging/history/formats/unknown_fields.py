@@ -1,7 +1,7 @@
 """Decide whether the unknown fields of responses are only annotations, or may contain a result.
 
-An annotation, such as a retry count, is a gap. A field that may contain the result is an open condition, because the
-verdict would rest on a response that the store never gave.
+An annotation, such as a retry count, is merely mentioned in the report. A field that may contain the result makes the
+verdict inconclusive, because we might otherwise judge a response that the store never gave.
 """
 
 from collections.abc import Collection, Mapping
@@ -42,7 +42,10 @@ class UnknownFields:
                 self._without_result.update(unknown)
 
     def report_to(self, history: ClientHistory) -> None:
-        """Add each field to the gaps or to the open conditions of the history."""
+        """Add warnings about the unknown fields to `history`.
+
+        A field that may contain a result makes the verdict inconclusive. Other fields are only mentioned in the report.
+        """
         # Jepsen's clients build a response from its request, so nil may be a result or just the request's placeholder.
         # It is a result if the function returns other values in that place.
         suspects = {name for function, name in self._beside_nil if function not in self._functions_with_values}

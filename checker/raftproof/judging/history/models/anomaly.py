@@ -19,7 +19,7 @@ class Precedence(NamedTuple):
     is_assumed: bool = False
 
     def in_words(self, earlier: str, later: str) -> str:
-        """Return the edge as Elle explains it, given names for its two transactions."""
+        """Explain this dependency in Elle's style, using `earlier` and `later` as the names of the transactions."""
         reason = {
             "wr": f"{later} observed {earlier}'s {self.write}",
             "ww": f"{later}'s {self.write} came after {earlier}'s",
@@ -31,19 +31,19 @@ class Precedence(NamedTuple):
 
 
 class DependencyCycle(NamedTuple):
-    """Transactions that each precede the next, and the last the first. `name` is Adya's, such as "G-single"."""
+    """A cycle of transactions that must each precede the next. `name` is Adya's term for it, such as "G-single"."""
 
     name: str
     edges: tuple[Precedence, ...]
 
 
 class Anomaly(NamedTuple):
-    """Operations that contradict each other, with Jepsen's name for that.
+    """A set of operations that contradict each other. `name` is Jepsen's name for this kind of anomaly.
 
-    Only transactions have `cycles`. Several are alternatives: each possible order of the writes leads to one of them,
-    or, with `has_more_cycles`, to one that is omitted.
+    For transactions, `cycles` holds the dependency cycles. If there are several, every possible order of the writes
+    leads to one of them. `has_more_cycles` means that the list was cut short.
 
-    Only anomalies of watches name their `culprit` (the wrong response), and a `requirement` other than the consistency.
+    For watches, `culprit` is the wrong response, and the anomaly also names the watch guarantee that it violates.
     """
 
     name: str
@@ -56,5 +56,5 @@ class Anomaly(NamedTuple):
 
     @property
     def last_call(self) -> ClientCall:
-        """The operation whose response completes the anomaly."""
+        """The operation at which the anomaly becomes visible, which is usually the last one to complete."""
         return self.culprit or max(self.calls, key=lambda call: call.completed or 0)

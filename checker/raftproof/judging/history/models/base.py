@@ -1,4 +1,4 @@
-"""Models of stores: the interface, the register and the key-value store."""
+"""Defines `Model`, the interface through which the history checker learns how a store should behave."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -44,7 +44,7 @@ class SearchHints(Protocol):
     """Restrictions on when writes of unknown outcome may take effect, derived from the results in a history."""
 
     are_forced: bool
-    """Whether the results fix how many of these writes take effect, and when, so the search need not try fewer."""
+    """Whether the results determine when writes of unknown outcome take effect, so depth-first search suffices."""
 
     def next_writes(
         self, state: State, unused: Iterable[ClientCall], pending: Sequence[ClientCall]
@@ -430,7 +430,11 @@ class SingleValueModel(Model):
         return (operation.value[1] if operation.function == "cas" else operation.value,)
 
     def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
-        """Return the values that results depend on, plus any value that could become one through an unknown cas."""
+        """Return the values whose presence in the store may be needed to explain a result.
+
+        These are the values that were read or compared, and those that a cas of unknown outcome could turn into one of
+        them.
+        """
         todo = [distinct(self.absent)]
         sources: dict[Hashable, list[Hashable]] = {}  # maps a cas's new value to the values that it may replace
         for call in calls:

@@ -50,7 +50,7 @@ class UnseenValue:
 
 
 class UnknownStart(SingleValueModel):
-    """The base class of these models. It turns off the shortcuts that rely on a known initial value."""
+    """The base class of models with unknown initial values. It turns off the shortcuts that need a known value."""
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         return result is UNKNOWN and super().is_read(operation, result)

@@ -1,8 +1,8 @@
-"""What the operations of a history show about its watches, and what the watches show about its operations.
+"""Relates the operations of a history to the events that its watches received.
 
-A revision is *acknowledged* if the response of a write says which keys it changed. The other revisions come from writes
-that timed out and from leases that ended. An event at such a revision becomes a *witness*: a serializable read that
-tells the search which write made the revision. Witnesses are internal, so reports neither count nor show them.
+Most revisions come from acknowledged writes, whose responses show which keys changed. The others come from writes that
+timed out, or from leases that ended. A watch event at such a revision is turned into the serializable read that it
+implies, which tells the search which write created the revision. Reports neither count nor show these implied reads.
 """
 
 import json
@@ -23,16 +23,16 @@ from raftproof.judging.history.watches.guarantees import ChangeLog, StoreChange,
 from raftproof.judging.judgement import OpenCondition
 
 EXPIRY = "lease expiry"
-"""The process of a revocation that no client requested."""
+"""The process name for the revocations that the checker adds to represent expired leases."""
 
 
 class WatchEvidence:
-    """The relations between the operations and the watches of a history.
+    """Derives from a history what its watches should have received, and what they reveal about its writes.
 
     Attributes:
         recorded: The revisions whose writes must be in the history. An aborted test does not record its last writes.
         expiries: A revocation of unknown outcome for each lease whose expiry a watch may have seen.
-        implied_reads: The delivery that each witness stands for.
+        implied_reads: Artificial reads that pass watch events on to the search, each mapped to its event.
     """
 
     def __init__(self, history: ClientHistory, model: Etcd) -> None:
@@ -64,7 +64,7 @@ class WatchEvidence:
         return [inner for inner, result in zip(branch, response.results, strict=True) if does_write(inner, result)]
 
     def _find_unacknowledged(self) -> dict[WatchEvent, WatchDelivery]:
-        """Return the earliest delivery of each event whose revision is not acknowledged."""
+        """Find the watch events that no acknowledged write explains, and map each to its earliest delivery."""
         first: dict[WatchEvent, WatchDelivery] = {}
         for watch in self._history.watches:
             for batch in watch.batches:
@@ -110,12 +110,12 @@ class WatchEvidence:
         return dict(zip(reads, facts.values(), strict=True))
 
     def calls_until(self, revision: int) -> list[ClientCall]:
-        """Return the operations to search, with the implied_reads up to a revision."""
+        """Return the operations to linearize, including the reads that watch events up to `revision` imply."""
         implied_reads = [call for call, delivery in self.implied_reads.items() if delivery.revision <= revision]
         return sorted([*self._history.calls, *self.expiries, *implied_reads], key=lambda call: call.invoked)
 
     def replay(self, order: Iterable[ClientCall]) -> ChangeLog:
-        """Return the changes of one linearization."""
+        """Execute the operations in `order`, and return the changes that watches should then have received."""
         store = self._model.initial()
         changes: list[StoreChange] = []
         for call in order:
@@ -129,7 +129,7 @@ class WatchEvidence:
         return ChangeLog([*changes, *unrecorded])
 
     def certain_changes(self) -> ChangeLog:
-        """Return the changes that acknowledgements, reads and watches show, and that every linearization must make."""
+        """Return the changes that the store certainly made, because a response or a watch shows them."""
         record_spans = self._model.record_spans(self.calls_until(0))
         changes = self._watched_changes()
         for revision in record_spans.written_at.keys() - self._acknowledged.keys():
@@ -152,7 +152,7 @@ class WatchEvidence:
         }
 
     def check_real_time(self) -> WatchViolation | None:
-        """Find an operation that began after a watch had received a revision, but ran at an earlier revision."""
+        """Return a violation if an operation ran at an older revision than a watch had already received, or None."""
         lowest = [float("inf")] * (self._history.events + 1)  # by position: the lowest revision that later calls found
         found_by = {}
         for call, revision in self._answered:
@@ -169,14 +169,17 @@ class WatchEvidence:
         return None
 
     def _ends_early(self, watch: RecordedWatch) -> bool:
-        """Return whether an acknowledged write follows the last response: the watch was closed, or lost its events."""
+        """Return whether a watched key was written after the last response that the watch received.
+
+        The history does not show whether such a watch was closed or lost its events.
+        """
         end = max(watch.start, watch.revisions.stop)
         if not watch.is_prefix:
             return 0 < end <= self._last_writes.get(watch.key, 0)
         return any(0 < end <= revision and watch.covers(key) for key, revision in reversed(self._last_writes.items()))
 
     def gaps(self, order: Iterable[ClientCall]) -> Iterator[str]:
-        """Yield what the report does not record, for the first line of an accept."""
+        """Yield caveats about the watches of an accepted history, such as "no watch received an event"."""
         watches = self._history.watches
         if not any(watch.events for watch in watches):
             yield "no watch received an event"
@@ -188,7 +191,10 @@ class WatchEvidence:
             yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
 
     def allowable_conditions(self) -> Iterator[OpenCondition]:
-        """Yield the responses that are correct only if the store did something that the report does not record."""
+        """Yield the reasons why some watch responses cannot be checked, which make the verdict inconclusive.
+
+        Such a response is correct only if the store made a write or a compaction that the history does not record.
+        """
         watches = self._history.watches
         lacks_writes = "if the test ended without recording its last writes"
         if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
@@ -218,7 +224,7 @@ def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[St
 
 
 def known_event(record_spans: RecordSpans, revision: int, key: str, value: str | None) -> WatchEvent:
-    """Return the event of a change, with as much of the previous record as the responses determine."""
+    """Return the watch event that a write should cause, including whatever is known about the previous value."""
     span = next(record_spans.spans_from(key, revision - 1), None)
     if span is None or span.first >= revision:
         return WatchEvent(revision, key, value)

@@ -34,7 +34,7 @@ class StoreChange(NamedTuple):
 
 
 class WatchViolation(NamedTuple):
-    """A `delivery` that breaks a guarantee at a `revision`, and the operations or deliveries that it contradicts."""
+    """A broken watch guarantee. `delivery` is the wrong response, and `contradicts` is the evidence against it."""
 
     guarantee: Guarantee
     reason: str
@@ -68,7 +68,10 @@ def changes_within(changes: list[StoreChange], revisions: range) -> list[StoreCh
 
 
 def check_watches(watches: Sequence[RecordedWatch], log: ChangeLog) -> WatchViolation | None:
-    """Return the violation at the lowest revision. Malformed streams come first, because they need no evidence."""
+    """Check all watches against the store's changes, and return the violation at the lowest revision, or None.
+
+    A watch that contradicts itself is reported first, because that violation does not depend on any write.
+    """
     if found := earliest(map(check_stream, watches)):
         return found._replace(contradicts=(*found.contradicts, log.source(found.revision)))
     found = earliest(check_revisions(watch, log, watch.revisions) for watch in watches)
@@ -80,7 +83,7 @@ def earliest(violations: Iterable[WatchViolation | None]) -> WatchViolation | No
 
 
 def check_stream(watch: RecordedWatch) -> WatchViolation | None:
-    """Return the first violation that the responses of a watch show without any knowledge of the writes."""
+    """Return the first violation that is visible in a watch alone, such as a repeated or out-of-order event."""
     reached = 0
     for number, batch in enumerate(watch.batches):
         if not batch.events and batch.revision < reached:
@@ -109,7 +112,7 @@ def unrequested_event(delivery: WatchDelivery) -> WatchViolation:
 
 
 def late_event(watch: RecordedWatch, batch_number: int, index: int) -> WatchViolation:
-    """Name the guarantee that is broken by an event whose revision the watch had already passed."""
+    """Return the violation for an event that arrived after the watch had already passed its revision."""
     batch = watch.batches[batch_number]
     event = batch.events[index]
     delivery = WatchDelivery(watch, batch, event)
@@ -130,7 +133,10 @@ def late_event(watch: RecordedWatch, batch_number: int, index: int) -> WatchViol
 
 
 def check_revisions(watch: RecordedWatch, log: ChangeLog, revisions: range) -> WatchViolation | None:
-    """Return the first difference between a well-formed watch and the store's changes at some revisions."""
+    """Compare a watch's events with the store's changes in `revisions`, and return the first violation, or None.
+
+    The watch must already have passed `check_stream`.
+    """
     first, end = (bisect_left(watch.events, at, key=REVISION) for at in (revisions.start, revisions.stop))
     received = watch.events[first:end]
     for index, change in enumerate(expected := log.expected(watch, revisions)):
@@ -171,7 +177,7 @@ def compare_contents(event: WatchEvent, wanted: WatchEvent) -> tuple[Guarantee, 
 
 
 def check_consecutive(watch: RecordedWatch) -> WatchViolation | None:
-    """Every revision changes a key, so a watch of all keys skips none, even if the revision's write is unknown."""
+    """Return a violation if a watch of all keys skips a revision. Every revision changes at least one key."""
     received = set(map(REVISION, watch.events))
     skipped = next((at for at in watch.revisions if at not in received and at > FIRST_REVISION), None)
     return missing_event(watch, skipped, f"revision {skipped}", None) if skipped else None
@@ -180,7 +186,10 @@ def check_consecutive(watch: RecordedWatch) -> WatchViolation | None:
 def missing_event(
     watch: RecordedWatch, revision: int, change: str, source: ClientCall | WatchDelivery | None
 ) -> WatchViolation:
-    """Blame the first delivery that shows that the watch has passed the revision of a lost change."""
+    """Return the violation for a change that a watch never received.
+
+    The violation points to the watch's first response at or after the change's `revision`.
+    """
     delivery = next(delivery for delivery in deliveries(watch, watch.batches) if delivery.revision >= revision)
     guarantee: Guarantee = "reliable"
     if delivery.event is None:

@@ -28,7 +28,7 @@ Searcher = Callable[[Sequence[ClientCall], Model], SearchResult]
 
 
 class DeliveryCall(ClientCall):
-    """A delivery in the form of an operation, so that reports and pictures can show it next to the writes."""
+    """A watch event disguised as an operation, so that reports and pictures can show it next to the writes."""
 
     @property
     def is_silent(self) -> bool:
@@ -51,7 +51,7 @@ class WatchSearch:
         self._last_revision = self._evidence.recorded.stop - 1
 
     def decide(self) -> HistoryJudgement | None:
-        """Return the judgement; None if the operations have no linearization even without the watches."""
+        """Judge the history with its watches. Return None if the operations alone are already not linearizable."""
         evidence = self._evidence
         calls = evidence.calls_until(self._last_revision)
         if anomaly := first_anomaly(self._model.record_spans(calls)):
@@ -116,7 +116,10 @@ class WatchSearch:
         return self._reject(self._certain_violation() or self._evidence.check_real_time() or unwritten)
 
     def _explain_search(self, failed: SearchResult) -> HistoryJudgement | None:
-        """Bisect for the first revision at which no linearization agrees with the watches."""
+        """Explain a failed search, by bisecting for the first revision at which the watches cannot be satisfied.
+
+        Return None if the operations alone are already not linearizable.
+        """
         best = self._search(self._evidence.calls_until(0), self._model)
         if best.linearizable is False and not self._evidence.expiries:
             return None

@@ -1,7 +1,7 @@
 """Find the violations that are evident from revision numbers, without a search.
 
-With many timeouts, a search could not find these violations, because it would have to try every way to fill the earlier
-unclaimed.
+With many timeouts, a search could not find these violations, because it would have to try every way of assigning the
+timed-out writes to earlier revisions.
 """
 
 from bisect import bisect_left, bisect_right
@@ -18,7 +18,7 @@ from raftproof.judging.history.values import text_of
 
 
 def first_anomaly(record_spans: RecordSpans) -> Anomaly | None:
-    """Return the anomaly that is complete first, of those that are found."""
+    """Run all checks on revision numbers, and return the anomaly that appears earliest in the history, or None."""
     checks = (against_real_time, wrong_revisions, wrong_records, unwritten_records, wrong_comparisons)
     found = chain.from_iterable(check(record_spans) for check in checks)
     return min(found, key=lambda candidate: candidate.last_call.end, default=None)
@@ -29,7 +29,7 @@ def anomaly(name: str, reason: str, *calls: ClientCall) -> Anomaly:
 
 
 def against_real_time(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """Revisions never go back."""
+    """Yield an anomaly for each operation that runs at an older revision than one reported before it began."""
     dated = [answer for answer in record_spans.facts.answered if answer.after is not None]
     dated.sort(key=lambda answer: answer.call.end)
     ends = [answer.call.end for answer in dated]
@@ -46,7 +46,7 @@ def against_real_time(record_spans: RecordSpans) -> Iterator[Anomaly]:
 
 
 def wrong_revisions(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """One write makes each revision."""
+    """Yield anomalies for impossible revision numbers, such as a revision created by two writes or by none."""
     facts = record_spans.facts
     start = record_spans.initial.revision
     for revision, calls in record_spans.claims.items():
@@ -76,7 +76,7 @@ def wrong_revisions(record_spans: RecordSpans) -> Iterator[Anomaly]:
 
 
 def wrong_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """A key has one record at each revision."""
+    """Yield anomalies for malformed range results, and for responses that disagree about a key at some revision."""
     for call in record_spans.facts.malformed:
         yield anomaly(
             "malformed-range",
@@ -93,7 +93,7 @@ def wrong_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
 
 
 def unwritten_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """Each change of a key has a write of its own."""
+    """Yield an anomaly wherever a key has changed although no write in the history can explain the change."""
     for (key, document), needed in record_spans.needed.items():
         writers = record_spans.facts.undated_writers.get(key, {}).get(document, ())
         begins = min((call.invoked for call in writers), default=None)
@@ -107,7 +107,7 @@ def unwritten_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
 
 
 def wrong_comparisons(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """A transaction takes the branch that its comparisons choose."""
+    """Yield an anomaly for each transaction that took the wrong branch, given the known values of its keys."""
     for (call, revision, _), comparisons, succeeded in record_spans.facts.outcomes:
         if revision is None:
             continue

@@ -25,7 +25,7 @@ from raftspec import keyvalue as spec
 
 
 class PartialRecord(NamedTuple):
-    """The known fields of a record; the others are None."""
+    """What is known about a key's value and counters. Unknown fields are None."""
 
     document: spec.Document | None = None
     create_revision: int | None = None
@@ -34,7 +34,7 @@ class PartialRecord(NamedTuple):
 
     @staticmethod
     def of(record: EtcdRecord) -> "PartialRecord":
-        """A store has 0 for the numbers that the history does not record."""
+        """Convert a record of the model's store, in which 0 marks a counter that the history does not record."""
         return PartialRecord(record.document, *(number or None for number in record[1:4]))
 
 
@@ -45,7 +45,10 @@ def are_compatible(one: PartialRecord | None, other: PartialRecord | None) -> bo
 
 
 class KeyFact(NamedTuple):
-    """From the revision `first` to `last`, a key had a record and no write; None if it was absent."""
+    """The fact that a key held `record`, unchanged, from revision `first` to `last`, as shown by `call`.
+
+    `record` is None if the key did not exist.
+    """
 
     first: int
     last: int
@@ -55,7 +58,7 @@ class KeyFact(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """At a revision, a range had only these keys."""
+    """The fact that a key range contained exactly `keys` at `revision`, as shown by a range read."""
 
     revision: int
     range: KeyRange
@@ -64,7 +67,7 @@ class Listing(NamedTuple):
 
 
 class Answered(NamedTuple):
-    """An operation with a result, and the revisions of the store before and after it; None where they are open."""
+    """A completed operation, with the store's revisions before and after it. An unknown revision is None."""
 
     call: ClientCall
     before: int | None
@@ -72,19 +75,21 @@ class Answered(NamedTuple):
 
 
 class Facts:
-    """The facts in some operations. A write is *undated* if it has no recorded revision, as after a timeout.
+    """Everything that the individual responses in a history reveal about the store.
+
+    A write is *undated* if the history does not record its revision, for example because it timed out.
 
     Attributes:
         of_key: The facts about each key.
-        listings: The reads of ranges.
-        malformed: Those whose records are not what their range, limit and count allow.
-        answered: The operations with results.
-        outcomes: The comparisons of transactions, and whether they were all true.
+        listings: The keys that each range read found.
+        malformed: The range reads whose records contradict their own range, limit or count.
+        answered: The operations that have a result.
+        outcomes: The comparisons of each transaction, and whether they were all true.
         compactions: The revision of every compaction, whatever its outcome.
         undated: The undated writes.
-        undated_writers: The same by key, and by the document that they may write; None for a deletion.
-        has_undated_results: Whether an undated write has a result, which may depend on where it is.
-        writes_twice: Whether a request writes a key twice, so that its version jumps.
+        undated_writers: The undated writes by key, and then by the value that they may write (None for a deletion).
+        has_undated_results: Whether any undated write has a result, which may depend on when it took effect.
+        writes_twice: Whether any request writes a key twice, so that the key's version jumps.
     """
 
     def __init__(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> None:
@@ -178,7 +183,7 @@ class Facts:
             self.listings.append(Listing(revision, wanted, frozenset(keys), call))
 
     def _add(self, key: str, record: PartialRecord | None, revision: int | None, call: ClientCall) -> None:
-        """Add that a key had a record at a revision, or at some unknown one."""
+        """Record that `key` held `record` at `revision`, which is None if the response did not report it."""
         first = revision if record is None or record.mod_revision is None else record.mod_revision
         if first is not None:
             self.of_key[key].append(KeyFact(first, first if revision is None else revision, record, call))
@@ -202,7 +207,10 @@ def does_write(wanted: EtcdOperation, result: Any) -> bool | None:
 
 
 def record_before(wanted: spec.Write | spec.GetDocument, result: Any) -> Any:
-    """Return the `PartialRecord` that an operation has found, None for an absent key, or UNSET."""
+    """Return what an operation's result reveals about its key just before the operation.
+
+    This is a `PartialRecord`, None if the key did not exist, or UNSET if the result reveals nothing.
+    """
     if result is UNSET:
         return UNSET
     found = result if isinstance(wanted, spec.GetDocument) else getattr(result, "previous", UNSET)

@@ -12,23 +12,32 @@ from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
 
 Urgency = tuple[int, float]
-"""One of the following, and the last revision at which the write can happen. The least is tried first."""
+"""The priority of a write in the search: NEEDED, HARMLESS or HARMFUL, and a number that breaks ties.
+
+For a needed write, the number is the last revision at which it can happen. Lower priorities are tried first.
+"""
 
 NEEDED, HARMLESS, HARMFUL = range(3)
-"""A later response needs the write; none notices it; or one needs a further write that undoes it."""
+"""How a write affects later responses: they need it, they cannot notice it, or another write must undo it."""
 
 
 NO_RECORD = EtcdRecord("")
 
 MARGIN_REVISIONS = 2
-"""A needed write is due this many gaps early: writes that begin later may need them."""
+"""A needed write becomes urgent this many free revisions before its deadline, to leave room for later writes."""
 
 RECENT_EVENTS = 64
-"""A write is recent if it began at most this many events before the last one with a known revision."""
+"""How far back, in events, a write of unknown outcome still counts as recent, and is therefore tried early.
+
+The distance is measured from the last write whose revision is known.
+"""
 
 
 class RevisionHints:
-    """The `SearchHints` of a history with revisions. They exclude only what contradicts the record_spans."""
+    """Uses revision numbers to tell the search which writes of unknown outcome are worth trying next.
+
+    A write is excluded only if it would contradict a response.
+    """
 
     def __init__(self, record_spans: RecordSpans, execute: Callable[[EtcdStore, Operation], EtcdExecution]) -> None:
         self._record_spans = record_spans
@@ -73,7 +82,11 @@ class RevisionHints:
         return compactions + self._in_order(ranked, revision)
 
     def _in_order(self, candidates: list[tuple[Urgency, ClientCall]], revision: int) -> list[ClientCall]:
-        """Most writes take effect soon or never. So recent ones are first, unless a needed one cannot wait."""
+        """Sort the writes that could create `revision`, starting with the most likely.
+
+        Writes that a response needs very soon come first. Recent writes follow, because most writes take effect quickly
+        or never.
+        """
         deadlines = sorted(deadline for (kind, deadline), _ in candidates if kind == NEEDED)
         due = max(
             (
@@ -102,11 +115,11 @@ class RevisionHints:
         return [call for _, call in sorted(candidates, key=order)]
 
     def _free_revisions(self, first: int, last: float) -> float:
-        """Return how many revisions from one to another are not known to write a certain key."""
+        """Count the revisions from `first` to `last` about whose writes nothing is known."""
         return last - first + 1 - (bisect_right(self._taken, last) - bisect_left(self._taken, first))
 
     def _urgency(self, store: EtcdStore, call: ClientCall, written: set[str]) -> Urgency | None:
-        """Return None if an operation cannot make the next revision."""
+        """Return the priority of trying `call` as the next write, or None if it cannot create the next revision."""
         writes = self._execute(store, call.operation).writes
         if not writes or not written <= writes.keys():
             return None
@@ -147,18 +160,25 @@ class RevisionHints:
         )
 
     def _has_surplus(self, key: str, document: str | None) -> bool:
-        """Return whether more undated writes of a document exist than are needed."""
+        """Return whether there are more possible writes of this value than the responses require.
+
+        Only writes without a recorded revision are counted.
+        """
         writers = self._record_spans.facts.undated_writers[key].get(document, ())
         return len(writers) > len(self._record_spans.needed.get((key, document), ()))
 
     def _can_undo(self, key: str, record: PartialRecord | None) -> bool:
-        """Return whether an undated write may give a key this record."""
+        """Return whether a write without a recorded revision could set `key` back to `record`."""
         if record is None:
             return None in self._record_spans.facts.undated_writers[key]
         return record.document is None or self._has_surplus(key, record.document)
 
     def _urgency_by_version(self, key: str, revision: int, without: int, with_it: int) -> Urgency | None:
-        """Compare the next known version with those that the known writes lead to, without a write and with it."""
+        """Return the priority of a write, based on the next version number that a response shows for `key`.
+
+        `without` and `with_it` are the key's version if the write is skipped or applied. The write is needed if it
+        helps to reach the observed version. Return None if it makes that version impossible.
+        """
         deadline = None
         for span in self._record_spans.spans_from(key, revision):
             if span.record is None:

@@ -18,7 +18,7 @@ from raftproof.judging.history.values import ResultAtRevision, from_hashable, te
 from raftspec import keyvalue as spec
 
 NUMBERS = ("version", "create_revision", "mod_revision")
-"""The numbers in a record."""
+"""The names of the counters that etcd keeps for each key."""
 
 SIGNS: dict[str, Callable[[Any, Any], bool]] = {
     "=": operator.eq,
@@ -33,11 +33,11 @@ FIRST_REVISION = 1
 UNROUNDED = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 
 MAX_DIGITS = 400
-"""Larger decimals keep their exponent: 1e999999999 would fill the memory."""
+"""Numbers with more digits stay in exponent notation, because expanding 1e999999999 would exhaust memory."""
 
 
 class EtcdRecord(NamedTuple):
-    """A document and its numbers; numbers that the history does not record are 0."""
+    """The value of a key, with etcd's counters for it. Counters that the history does not record are 0."""
 
     document: spec.Document
     create_revision: int = 0
@@ -85,14 +85,14 @@ class InnerOperation(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class RangeOptions(msgspec.Struct, forbid_unknown_fields=True):
-    """The first key after a range, or None; the most records to return, or 0."""
+    """The options of a range read: its exclusive `end` (None for no end), and a `limit` (0 for no limit)."""
 
     end: str | None = None
     limit: Number = 0
 
 
 class Transaction(msgspec.Struct, forbid_unknown_fields=True):
-    """The operations if all comparisons are true, and those if not."""
+    """A transaction request, which runs `success` if all comparisons are true, and otherwise `failure`."""
 
     compare: tuple[Comparison, ...] = ()
     success: tuple[InnerOperation, ...] = ()
@@ -115,13 +115,13 @@ class ListedRecord(RecordResult, kw_only=True):
 
 
 class RangeRecord(ListedRecord, kw_only=True):
-    """A record of a range. A client may ask for the keys only."""
+    """A record that a range read returned. It has no value if the client asked only for keys."""
 
     value: Document | UnsetType = UNSET  # type: ignore[assignment]
 
 
 class RangeResult(msgspec.Struct, forbid_unknown_fields=True):
-    """The first records of a range, and the number of all."""
+    """The result of a range read. `count` includes the records that were omitted because of the limit."""
 
     records: tuple[RangeRecord, ...]
     count: Number | UnsetType = UNSET
@@ -202,7 +202,7 @@ class KeyRange(NamedTuple):
 
 
 class Maintenance(NamedTuple):
-    """An operation on a revision or a lease, which is the `number`."""
+    """An operation without a key, such as a compaction or a lease revocation. `number` is its revision or lease."""
 
     function: str
     number: int
@@ -212,7 +212,7 @@ EtcdOperation = spec.Write | spec.GetDocument | KeyRange | Maintenance
 
 
 class EtcdRequest(NamedTuple):
-    """A transaction. Other requests are transactions without comparisons."""
+    """Any request, expressed as a transaction. A single operation is a transaction without comparisons."""
 
     compare: tuple[Comparison, ...]
     success: tuple[EtcdOperation, ...]
@@ -220,12 +220,12 @@ class EtcdRequest(NamedTuple):
 
 
 class EtcdResponse(NamedTuple):
-    """A result in the form of a transaction's.
+    """Any response, expressed as the result of a transaction.
 
     Attributes:
-        revision: That of the store afterwards; None if it is not recorded.
-        succeeded: Whether the comparisons were true.
-        results: One for each operation of that branch; None if they are not recorded.
+        revision: The store's revision after the request, or None if it is not recorded.
+        succeeded: Whether all comparisons were true.
+        results: The result of each executed operation, or None if these are not recorded.
     """
 
     revision: int | None
@@ -234,20 +234,23 @@ class EtcdResponse(NamedTuple):
 
 
 class EtcdMessages:
-    """Converts each request and result of a history once. It goes by identity, because 1 equals True."""
+    """Parses the requests and results of a history, and caches them.
+
+    The cache is keyed by object identity, because equality would confuse 1 with True.
+    """
 
     def __init__(self) -> None:
         self._requests: dict[int, tuple[Operation, EtcdRequest]] = {}
         self._responses: dict[tuple[str, int], tuple[Any, EtcdResponse]] = {}
 
     def request(self, operation: Operation) -> EtcdRequest:
-        """Raises ValueError if it is invalid."""
+        """Return the parsed request of an operation. Raises ValueError if it is invalid."""
         if id(operation) not in self._requests:
             self._requests[id(operation)] = operation, request_of(operation)
         return self._requests[id(operation)][1]
 
     def response(self, operation: Operation, result: Any) -> EtcdResponse | None:
-        """Return None for an unknown result. Raises ValueError if it is invalid."""
+        """Return the parsed response, or None if the result is unknown. Raises ValueError if it is invalid."""
         if result is UNKNOWN:
             return None
         key = (operation.function, id(result))
@@ -257,7 +260,7 @@ class EtcdMessages:
 
 
 def converted(value: Any, kind: Any) -> Any:
-    """Return a value of a history as a type. Raises ValueError if it is invalid."""
+    """Convert a value from a history to the type `kind`. Raises ValueError if it does not fit."""
     return msgspec.convert(from_hashable(value), kind, dec_hook=lambda kind, value: kind(document_of(value)))
 
 
@@ -277,7 +280,10 @@ def document_of(value: Any) -> spec.Document:
 
 
 def require_matching_fields(branch: Sequence[EtcdOperation], responses: Sequence[InnerResult | None]) -> None:
-    """Raise ValueError if a response in a transaction has a field of another function, which nothing would compare."""
+    """Raise ValueError if a response in a transaction has a field that does not belong to its operation.
+
+    An example is `deleted` in the response to a get. Such a field would never be checked.
+    """
     if len(branch) != len(responses):
         return  # a wrong result, not an invalid one
     for wanted, response in zip(branch, responses, strict=True):
@@ -314,7 +320,7 @@ def inner_of(inner: InnerOperation) -> EtcdOperation:
 
 
 def single_of(function: str, key: Hashable, value: Any) -> EtcdOperation:
-    """Raises ValueError if an operation is invalid."""
+    """Parse an operation that is not a transaction. Raises ValueError if it is invalid."""
     if function in ("compact", "has_revision", "grant", "revoke"):
         if key is not None:
             raise ValueError(f"expected no key of {function}, not {text_of(key)}")

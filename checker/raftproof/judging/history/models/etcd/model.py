@@ -121,7 +121,7 @@ class Etcd(Model):
             raise ValueError(f"invalid {operation} -> {text_of(recorded)}: {error}") from error
 
     def keys(self, operation: Operation) -> Iterable[Hashable] | None:
-        """Return the keys of an operation; None for all keys if revisions are recorded."""
+        """Return the keys that an operation touches, or None if it may involve all keys, as it does with revisions."""
         request = self.messages.request(operation)
         parts: list[Any] = [*request.success, *request.failure, *request.compare]
         if self._counts_revisions or any(isinstance(part, KeyRange | Maintenance) for part in parts):
@@ -172,7 +172,11 @@ class Etcd(Model):
         return changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Order a document's only put before the first get that sees it, and treat unseen documents as equal."""
+        """Simplify the puts of unknown outcome, so that the search has fewer choices.
+
+        Values that nobody observes are all treated as the same value. Where possible, the only put of a value must also
+        take effect before the first get that returns the value.
+        """
         if all(call.completed for call in calls):
             return calls
         requests = [self.messages.request(call.operation) for call in calls]
@@ -204,7 +208,10 @@ class Etcd(Model):
         }
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[int]:
-        """Place each read at a revision after the earlier operations that were answered at lower revisions."""
+        """Yield, for each stale read, the earliest position in the history at which it could take effect.
+
+        A read at a known revision must come after the earlier operations that were answered at lower revisions.
+        """
         answered: list[Any] = [
             call for call in calls if isinstance(call.result, ResultAtRevision) and not call.is_stale
         ]
@@ -273,7 +280,7 @@ class Etcd(Model):
 
 
 class EtcdGuide(Model):
-    """A store in which each revision must make changes for which `is_expected` is true."""
+    """A restricted etcd model, which allows a write only if the callback `is_expected` approves of it."""
 
     def __init__(self, store: Etcd, is_expected: Callable[[EtcdExecution], bool]) -> None:
         self._store = store
@@ -296,7 +303,7 @@ class EtcdGuide(Model):
 
 
 def matches(store: EtcdStore, wanted: EtcdOperation, answer: Any, recorded: Any) -> bool:
-    """Return whether a recorded result is possible. Omitted fields are."""
+    """Return whether the `recorded` result agrees with the model's `answer`. Omitted fields match anything."""
     if isinstance(wanted, KeyRange):
         return range_matches(store, wanted, recorded)
     if isinstance(wanted, Maintenance):
@@ -338,7 +345,7 @@ def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:
 
 
 def shows_state(wanted: EtcdOperation, recorded: Any) -> bool:
-    """Return whether a result is more than an acknowledgement."""
+    """Return whether a result reveals something about the store's contents, unlike a plain acknowledgement."""
     if isinstance(wanted, Maintenance):
         return False
     if not isinstance(wanted, spec.PutDocument | spec.DeleteDocument):

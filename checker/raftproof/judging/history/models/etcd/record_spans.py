@@ -1,8 +1,8 @@
-"""Combine the facts into a timeline for each key: the revision ranges in which the key's record is known.
+"""Combine the facts from all responses, to find the spans of revisions in which each key's record is known.
 
-A revision is *claimed* if a response says that its write created that revision. The other revisions are *unclaimed*,
-which only undated writes can fill. So a record stays until the next write of its key with a revision, or the next
-unclaimed.
+A revision is *claimed* if a response says that its write created that revision. Any other revision must come from a
+write whose revision was not recorded. A key therefore keeps its record at least until its next known write, or until
+the next unclaimed revision.
 """
 
 import math
@@ -21,12 +21,12 @@ from raftspec import keyvalue as spec
 
 @dataclass(slots=True)
 class RecordSpan:
-    """From the revision `first` to `last`, a key has this record and no write.
+    """A span of revisions, from `first` to `last`, during which a key is known to hold `record` unchanged.
 
     Attributes:
-        calls: The operations that show it; none for the initial store.
-        is_new: Whether the record is known to differ from that of the span before.
-        is_own_write: Whether it begins with a write that has a revision.
+        calls: The operations that prove this. Empty if the record comes from the initial store.
+        is_new: Whether the record is known to differ from the record of the previous span.
+        is_own_write: Whether the span begins with a write whose revision is recorded.
     """
 
     first: int
@@ -38,7 +38,10 @@ class RecordSpan:
 
 
 class NeededWrite(NamedTuple):
-    """An undated write must lead from one span to the next, at a revision from `earliest` to `after.first`."""
+    """A change of a key that only a write without a recorded revision can explain.
+
+    The write turns the record `before` into `after`, at some revision from `earliest` to `after.first`.
+    """
 
     before: RecordSpan
     after: RecordSpan
@@ -46,7 +49,7 @@ class NeededWrite(NamedTuple):
 
 
 class Clash(NamedTuple):
-    """A fact about a key that contradicts a span."""
+    """A contradiction between a new `fact` about a key and the `span` that other responses have established."""
 
     key: str
     span: RecordSpan
@@ -54,11 +57,11 @@ class Clash(NamedTuple):
 
 
 class RecordSpans:
-    """The spans of all keys. The timeline of a key ends at its first clash.
+    """What each key is known to have held at which revisions, up to the first contradiction about that key.
 
     Attributes:
-        claims: The operations that claim each revision.
-        needed: By key and document; None for a deletion.
+        claims: For each revision, the operations whose responses say that they created it.
+        needed: The changes that no such operation explains, by key and new value (None for a deletion).
         written_at: The keys that each revision is known to have written.
     """
 
@@ -81,13 +84,13 @@ class RecordSpans:
         self._spans = {key: self._build_spans(key) for key in keys}
 
     def spans_from(self, key: str, revision: int) -> Iterator[RecordSpan]:
-        """Yield the spans of a key that do not end before a revision."""
+        """Yield the known records of `key` at `revision` and later, in order."""
         spans = self._spans.get(key, ())
         first = bisect_left(spans, revision, key=lambda span: span.last)
         return (spans[at] for at in range(first, len(spans)))
 
     def absence(self, key: str, first: int, last: float) -> Listing | None:
-        """Return the first listing from one revision to another that lacks a key."""
+        """Return the first range read between revisions `first` and `last` that shows `key` to be absent, or None."""
         for at in range(bisect_left(self._listed_at, first), bisect_right(self._listed_at, last)):
             listing = self._listings[at]
             if key not in listing.keys and listing.range.covers(key):
@@ -119,14 +122,21 @@ class RecordSpans:
         return spans
 
     def _absences(self, key: str, facts: Sequence[KeyFact], is_initial: bool) -> Iterator[KeyFact]:
-        """Yield the first listing that lacks a key after each fact that has it. All of them would be too many."""
+        """Yield the facts that `key` was absent, as shown by range reads that did not return it.
+
+        To keep the list short, only the first such read after each sighting of the key is used.
+        """
         changes = [(self.initial.revision, is_initial), *((fact.first, fact.record is not None) for fact in facts)]
         for (first, is_present), (following, _) in pairwise([*changes, (math.inf, False)]):
             if is_present and first < following and (found := self.absence(key, first, following - 1)):  # type: ignore[arg-type]
                 yield KeyFact(found.revision, found.revision, None, found.call)
 
     def _next_span(self, key: str, before: RecordSpan, fact: KeyFact) -> RecordSpan:
-        """Begin a span. Directly after a known record, a put has known numbers."""
+        """Return a new span that starts with `fact`.
+
+        If the fact is a put that directly follows the span `before`, its version and create_revision are derived from
+        that span.
+        """
         old, new = before.record, fact.record
         if not new or new.mod_revision != fact.first:
             return RecordSpan(fact.first, fact.first, new, (fact.call,))
@@ -158,7 +168,7 @@ def order_of_facts(fact: KeyFact) -> tuple[int, bool, bool, int]:
 
 
 def add_fact(span: RecordSpan, fact: KeyFact) -> bool:
-    """Add a fact that begins within a span; return False if they contradict each other."""
+    """Merge `fact` into the span in which it begins. Return False if the two contradict each other."""
     old, new = span.record, fact.record
     if not are_compatible(old, new) or (new and (new.mod_revision or 0) > span.first):
         return False

@@ -16,18 +16,18 @@ from raftproof.judging.history.models.etcd.messages import (
 from raftspec import keyvalue as spec
 
 Writes = Mapping[spec.Key, EtcdRecord | None]
-"""New records; None for a deletion."""
+"""Maps each written key to its new record, or to None if the key is deleted."""
 
 
 @dataclass(frozen=True, slots=True)
 class EtcdStore:
-    """The keys in their order, and their records.
+    """An immutable state of etcd's store: the sorted keys, and the record of each key.
 
     Attributes:
-        revision: 0 if revisions are not counted.
+        revision: The current revision, or 0 if revisions are not counted.
         compacted: The revisions before this one are gone.
         revoked: The leases that have ended.
-        digest: The hash of the records. It is updated with each write, so that a large store is as fast to hash.
+        digest: The hash of the records. It is updated with each write, so that hashing a large store is cheap.
     """
 
     revision: int
@@ -64,14 +64,16 @@ class EtcdStore:
 
 @dataclass(slots=True)
 class EtcdExecution:
-    """A request, executed on a store whose records have the named `numbers`. All its writes have one revision.
+    """Executes one request on a store, and holds the outcome. All writes of a request share one revision.
 
     Attributes:
-        store: That before the `writes`.
+        store: The store before `writes` are applied.
+        numbers: The names of the counters to maintain, such as "version".
         succeeded: Whether all comparisons are true.
         branch: The operations that were executed.
-        answers: For each of them: its success and the record before it; for a `Maintenance`, its result.
-        is_refused: Whether it names a lease that has ended. Then it has no effect.
+        answers: For each executed operation, whether it succeeded and the key's previous record. A `Maintenance`
+            operation has just its result.
+        is_refused: Whether the request has no effect, because it uses a revoked lease.
     """
 
     store: EtcdStore

@@ -1,7 +1,8 @@
 """Transactions on lists and registers, as in Elle (Kingsbury & Alvaro 2020). Anomalies use Adya's names.
 
-Each value is written to its key only once, so a read shows who wrote it. `stores` defines the models, which collect the
-`versions` of each key, and find the anomalies of single keys. Then `dependencies` searches for cycles.
+Each value is written to its key only once, so a read shows who wrote it. Read `stores` first. It defines the models,
+which collect the `versions` of each key, and find the anomalies of single keys. Then `dependencies` searches for
+cycles.
 """
 
 from raftproof.judging.history.models.transactions.stores import (

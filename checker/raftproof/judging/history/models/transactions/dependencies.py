@@ -1,9 +1,10 @@
 """The dependency graph of transactions, and the search for cycles in it.
 
-An edge says that one point precedes another. A serializable transaction is one point. Under snapshot isolation a
-transaction has two points, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed
-if the graph has no cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016). Read committed
-has no anti-dependencies (rw), and read uncommitted only the order of the writes.
+The nodes are points in time, and an edge says that one point precedes another. A serializable transaction happens at a
+single point. Under snapshot isolation, a transaction has two points, its snapshot and its commit, and the writers of a
+key must not overlap. A history is allowed if the writes of each key can be ordered so that the graph has no cycle (Adya
+1999; Cerone & Gotsman 2016). Read committed ignores anti-dependencies (rw), and read uncommitted considers only the
+order of the writes.
 
 Reads do not always show that order. The remaining order is chosen pair by pair, and a choice is undone when it leads to
 a cycle (dynamic backtracking, Ginsberg 1993). So an accepted history has an execution, and no anomaly is overlooked.
@@ -25,22 +26,22 @@ from raftproof.judging.history.models.transactions.versions import INITIAL, READ
 from raftproof.judging.history.values import short_text
 
 MAX_CYCLES = 6
-"""Cycles in a report."""
+"""The maximum number of cycles that a report shows."""
 
 MAX_CLOSING_EDGES = 100
-"""To report a short cycle, the shortest ones through this many edges are compared."""
+"""How many edges are tried as starting points when looking for a short cycle to report."""
 
 CLOCK = 1 << 62
-"""In place of a transaction: the real time just after a completion. It sorts after all transactions."""
+"""A dummy transaction number for the nodes that represent real time. It sorts after all real transactions."""
 
 DATA_KINDS = ("wr", "ww", "rw")
 KINDS = (*DATA_KINDS, "realtime", "process")
 
 
 class TimePoint(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
-    """A node: the snapshot or the commit of a transaction, or a tick of the CLOCK.
+    """A node of the dependency graph: a transaction's snapshot or commit, or a point in real time.
 
-    `position` is the event in the history near which it probably happened. The search starts with that order.
+    `position` estimates where in the history it happened, which gives the search its initial order.
     """
 
     position: int
@@ -48,7 +49,7 @@ class TimePoint(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=Fal
 
 
 class WriteOrder(NamedTuple):
-    """Two writers of a key, in an order. `key` is an index in the list of keys."""
+    """The statement that transaction `earlier` wrote a key before `later` did. `key` indexes the list of keys."""
 
     key: int
     earlier: int
@@ -59,7 +60,11 @@ class WriteOrder(NamedTuple):
 
 
 class Dependency(msgspec.Struct, frozen=True, gc=False):
-    """An edge: `kind` is in KINDS, or "" within a transaction. It may exist only because of a `choice`."""
+    """An edge of the dependency graph, which says that `source` happens before `target`.
+
+    `kind` is one of `KINDS`, or "" for an auxiliary edge. `choice` is the assumed order of writes that the edge depends
+    on, if any.
+    """
 
     source: TimePoint
     target: TimePoint
@@ -69,14 +74,17 @@ class Dependency(msgspec.Struct, frozen=True, gc=False):
 
 
 class Conflict(NamedTuple):
-    """Why a choice is impossible: together with other `choices`, it leads to one of these cycles."""
+    """The reason why an order of two writes was ruled out: combined with `choices`, it creates one of `cycles`."""
 
     choices: frozenset[WriteOrder]
     cycles: tuple[tuple[Dependency, ...], ...]
 
 
 class DependencyGraph:
-    """The committed transactions. One of unknown outcome has committed if a write of it was read."""
+    """The dependencies between the committed transactions of a history.
+
+    A transaction of unknown outcome counts as committed if one of its writes was read.
+    """
 
     def __init__(self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: str, count: StepCounter) -> None:
         self._calls = calls
@@ -106,9 +114,10 @@ class DependencyGraph:
         self._conflicts: dict[WriteOrder, Conflict] = {}  # the choices that are ruled out
 
     def anomaly(self, max_staleness: int | None) -> Anomaly | None:
-        """Return an anomaly if there is one. A cycle that does not depend on time is preferred. Call this only once.
+        """Search for a dependency cycle, and return it as an anomaly, or None. Call this method only once.
 
-        `max_staleness` adds a condition: a transaction follows those that completed this many events before it began.
+        If `max_staleness` is given, each transaction must also follow all transactions that completed more than that
+        many events before it began. A cycle that does not depend on time is preferred.
         """
         self._add_all(self._data_edges())
         self._add_all(self._time_edges(max_staleness))
@@ -124,13 +133,13 @@ class DependencyGraph:
     # Edges
 
     def _add(self, edge: Dependency) -> None:
-        """Add the edge of a choice."""
+        """Add an edge that follows from an assumed order of writes, and charge it to the search budget."""
         self._count(1)
         self._edges_from[edge.source].append(edge)
         self._edges_to[edge.target].append(edge)
 
     def _add_all(self, edges: Iterable[Dependency]) -> None:
-        """Add known edges, without counting them: they take time in proportion to the history."""
+        """Add edges that are certain. They are not charged to the budget, since their number grows only linearly."""
         for edge in edges:
             self._edges_from[edge.source].append(edge)
 
@@ -153,7 +162,10 @@ class DependencyGraph:
                 yield from self._order_edges(WriteOrder(key, earlier, later), is_known=True)
 
     def _order_edges(self, order: WriteOrder, is_known: bool = False) -> Iterator[Dependency]:
-        """Yield the edges to the later writer: from the earlier one, and from the readers of the earlier version."""
+        """Yield the edges that an order of two writes implies.
+
+        The later writer must follow the earlier writer (ww), and everyone who read the earlier value (rw).
+        """
         key, earlier, later = order
         choice = None if is_known else order
         if earlier != INITIAL:
@@ -199,7 +211,10 @@ class DependencyGraph:
     # The order of versions
 
     def _sort(self) -> bool:
-        """Rank the points, the earliest first where the edges allow it (Kahn). Return False if there is a cycle."""
+        """Sort the nodes topologically, preferring history order (Kahn's algorithm).
+
+        Return False if there is a cycle.
+        """
         waiting = Counter(edge.target for edge in self._edges())
         ready = list({point for point in chain(self._commit.values(), self._edges_from) if point not in waiting})
         heapify(ready)
@@ -213,7 +228,10 @@ class DependencyGraph:
         return not any(waiting.values())
 
     def _order_versions(self) -> Conflict | None:
-        """Choose orders of writes until the order of the points is an execution. Return a conflict if none is."""
+        """Search for an order of each key's writes that creates no cycle.
+
+        Return None on success, or else the conflict.
+        """
         is_execution = False
         while not is_execution:
             is_execution = True
@@ -225,7 +243,7 @@ class DependencyGraph:
         return None
 
     def _contradicted(self) -> Iterator[WriteOrder]:
-        """Yield consecutive versions whose edges disagree with the current order of all points."""
+        """Yield the pairs of consecutive writes whose dependencies the current order of the nodes violates."""
         rank = self._rank
         for key, writers in enumerate(self._unordered):
             self._count(len(writers) // 16)  # sorting a writer is far less work than adding an edge
@@ -236,7 +254,10 @@ class DependencyGraph:
                     yield order
 
     def _choose(self, choice: WriteOrder) -> Conflict | None:
-        """Make a choice or its opposite, or else reverse an earlier one. Return a conflict that no choice avoids."""
+        """Order two writes without creating a cycle, trying `choice` first and then its opposite.
+
+        If both fail, backtrack over earlier choices. Return None on success, or a conflict if a cycle is unavoidable.
+        """
         if not self._edges_to:  # only choices follow edges backwards, and many histories need none
             for edge in self._edges():
                 self._edges_to[edge.target].append(edge)
@@ -258,7 +279,7 @@ class DependencyGraph:
             self._conflicts[choice] = Conflict(causes - {choice}, cycles)
 
     def _try(self, choice: WriteOrder) -> bool:
-        """Add the edges of a choice. If one closes a cycle, record the conflict instead, and return False."""
+        """Try to order two writes as `choice` says. If that creates a cycle, record why and return False."""
         self._chosen[choice] = None
         for edge in self._order_edges(choice):
             if not self._reorder(edge):
@@ -278,7 +299,7 @@ class DependencyGraph:
                 self._edges_to[edge.target].remove(edge)
 
     def _reorder(self, edge: Dependency) -> bool:
-        """Change the order of the points for a new edge; False if it closes a cycle (Pearce & Kelly 2006)."""
+        """Update the topological order for a new edge (Pearce & Kelly 2006). Return False if it closes a cycle."""
         if self._rank[edge.source] < self._rank[edge.target]:
             return True
         affected = range(self._rank[edge.target], self._rank[edge.source] + 1)
@@ -305,7 +326,10 @@ class DependencyGraph:
     # Reports
 
     def _short_cycle(self, kinds: Collection[str]) -> tuple[Dependency, ...] | None:
-        """Return a cycle of these kinds that is easy to read: a short one, with few anti-dependencies; or None."""
+        """Return a cycle that uses only these `kinds` of edges, or None if there is none.
+
+        Short cycles with few anti-dependencies are preferred, because they are easier to understand.
+        """
         import networkx as nx  # slow to import
 
         unranked = (point for point in self._edges_from if point not in self._rank)
@@ -323,7 +347,7 @@ class DependencyGraph:
         return min(cycles, key=lambda cycle: (len(cycle), sum(edge.kind == "rw" for edge in cycle)))
 
     def _cycle(self, closing: Dependency, allowed: Collection[Dependency] | None = None) -> tuple[Dependency, ...]:
-        """Return a shortest cycle through an edge. Of parallel edges, it prefers those that need no choice."""
+        """Return a shortest cycle through the edge `closing`, preferring certain edges to assumed ones."""
         reached_by = {closing.target: closing}
         frontier = deque([closing.target])
         while closing.source not in reached_by:
@@ -351,7 +375,7 @@ class DependencyGraph:
         return Anomaly(names, reason, tuple(calls.values()), shown, has_more_cycles=len(cycles) > MAX_CYCLES)
 
     def _between_transactions(self, cycle: Sequence[Dependency]) -> DependencyCycle:
-        """Return a cycle without the clock, and without the edges within a transaction."""
+        """Convert a cycle for the report, keeping only the dependencies from one transaction to another."""
         edges = [edge for edge in cycle if edge.kind]
         precedences = []
         for previous, edge in pairwise([edges[-1], *edges]):
@@ -361,7 +385,7 @@ class DependencyGraph:
         return DependencyCycle(name_of_cycle(edges), tuple(precedences))
 
     def _write_of(self, edge: Dependency) -> str:
-        """Return in words the write that an edge is about: its writer's last one of the key. "" for an edge of time."""
+        """Describe the write that causes an edge, as in "append of 2 to key :x". Return "" if no write causes it."""
         if edge.kind not in DATA_KINDS:
             return ""
         versions = self._keys[edge.key]

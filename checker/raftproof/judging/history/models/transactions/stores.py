@@ -42,22 +42,25 @@ ISOLATION_LEVELS = (
 )
 
 SAME_LEVELS = {SEQUENTIAL: "strong-session-serializable", "repeatable-read": "serializable"}
-"""Repeatable read allows only phantoms, and these models have no reads of predicates (Adya's PL-2.99)."""
+"""Maps isolation levels to the equivalent levels that are checked in their place.
+
+Repeatable read (Adya's PL-2.99) differs from serializability only for predicate reads, which these models lack.
+"""
 
 
 def spellings(*names: str) -> frozenset[Hashable]:
-    """Return names as texts, keywords and symbols."""
+    """Return every way in which a history may spell these names: as strings, keywords or symbols."""
     return frozenset(spelling for name in names for spelling in (name, Name(f":{name}"), Name(name)))
 
 
 READS = spellings("r", "read")
 
 MicroOperation = tuple[bool, Hashable, Any]
-"""Whether it is a read, the key and the value. A plain tuple, because a history has millions."""
+"""One read or write in a transaction, as (is_read, key, value). It is a plain tuple, because there are millions."""
 
 
 def actions(operation: Operation, result: Any) -> list[MicroOperation]:
-    """Return the writes of a transaction, and its reads if it has a result."""
+    """Return the reads and writes of a transaction. If its result is unknown, return only the writes."""
     if result is UNKNOWN:
         requested: Any = operation.value
         return [(False, action[1], action[2]) for action in requested if action[0] not in READS]
@@ -103,7 +106,11 @@ class MultiRegister(SingleValueModel):
             require(same(request, self._request_in(result, True)), "the reads and writes of the invocation", result)
 
     def _request_in(self, listed: Any, is_result: bool) -> tuple[Any, ...]:
-        """Return reads and writes as one flat list, without the values of reads. Raises ValueError if it is invalid."""
+        """Return what a transaction requested, so that its invocation and its completion can be compared.
+
+        The result is a flat tuple of all steps, without the values that reads returned. Raises ValueError for an
+        invalid step.
+        """
         require(isinstance(listed, tuple), "a list of reads and writes", listed)
         request: list[Any] = []
         for action in listed if isinstance(listed, tuple) else ():
@@ -130,7 +137,7 @@ class KeyAnomaly(NamedTuple):
 
 
 def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterator[KeyAnomaly]:
-    """Yield the anomalies of reads that no failure explains: even an aborted value is written once, at one time."""
+    """Yield the anomalies that even dirty reads must not show: duplicate elements, and inconsistent orders."""
     if not reads:
         return
     order: TopologicalSorter[Hashable] = TopologicalSorter()
@@ -159,7 +166,10 @@ class ReadWriteRegister(MultiRegister):
     consistencies = ISOLATION_LEVELS
     needs_search = False
     likely_staleness: tuple[int, ...] = (0, 64)
-    """Executions that lag at most this many events behind real time are tried first: there are far fewer of them."""
+    """Bounds on staleness, in events, to try before an unrestricted search.
+
+    Most stores are only slightly stale, and a search within such a bound is much faster.
+    """
 
     _failed_writes: Collection[Hashable] = ()
 
@@ -202,7 +212,7 @@ class ReadWriteRegister(MultiRegister):
         yield from self._cycles(calls, list(keys.values()), level, count)
 
     def _forget_uncommitted(self, versions: Versions, calls: Sequence[ClientCall]) -> None:
-        """Take the values of failed transactions out of the reads. Those of unknown outcome may have failed, too."""
+        """Remove from each read the values whose transactions failed, or may have failed."""
         writers = versions.writers_by_value()
         store = calls[0].operation.key
 
@@ -232,13 +242,20 @@ class ReadWriteRegister(MultiRegister):
             yield anomaly
 
     def _add_read(self, versions: Versions, reader: int, value: Any, may_differ: bool) -> bool:
-        """Record a read; return whether it has its transaction's writes, and what that has read before."""
+        """Record a read, and return whether it agrees with the earlier steps of its own transaction.
+
+        The read must see the transaction's own writes. Unless `may_differ` is set, it must also agree with earlier
+        reads.
+        """
         if own := versions.writes.get(reader):
             return same(value, own[-1])
         return versions.add_read(VersionRead(reader, () if same(value, self.first) else (value,)), may_differ)
 
     def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
-        """Record who reads each version. Yield the anomalies of reads whose values are no committed version."""
+        """Match each read with the transaction that wrote its value.
+
+        Yield an anomaly for each read of an aborted (G1a) or intermediate (G1b) write.
+        """
         writers = versions.writers_by_value()
         for reader, elements, _ in versions.reads:
             if not all(map(writers.__contains__, distinct_items(elements))):
@@ -284,7 +301,10 @@ class ListAppend(ReadWriteRegister):
         return has_own and versions.add_read(VersionRead(reader, before_own, own if may_differ else ()), may_differ)
 
     def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
-        """Also record the order of the versions: the longest read shows it, and all others must be its prefixes."""
+        """Match reads with their writers, derive the order of the appends, and yield any anomalies.
+
+        The longest read shows the order, and every other read must be a prefix of it.
+        """
         yield from super()._find_writers(versions, level)
         lists = [(read.reader, read.elements + read.own) for read in versions.reads]
         longest_reader, longest = max(lists, key=lambda pair: len(pair[1]), default=(INITIAL, ()))

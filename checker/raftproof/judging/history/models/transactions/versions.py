@@ -11,14 +11,18 @@ from typing import Any, NamedTuple
 from raftproof.judging.history.values import distinct, same
 
 INITIAL = -1
-"""The writer of the initial version of a key."""
+"""A dummy transaction number that stands for the writer of a key's initial value."""
 
 READ_COMMITTED = "read-committed"
 READ_UNCOMMITTED = "read-uncommitted"
 
 
 class VersionRead(NamedTuple):
-    """The written values that a read shows: a list, or at most one. Its transaction's `own` appends follow them."""
+    """One read of a key by the transaction `reader`.
+
+    `elements` are the values that it saw from other transactions, at most one for a register. `own` are the reader's
+    own appends, which follow them.
+    """
 
     reader: int
     elements: tuple[Any, ...]
@@ -33,7 +37,7 @@ class Versions:
         key: The key.
         write_noun: The name of a write in reports: "write" or "append".
         writes: For each writer, its values in order.
-        reads: In the order of their transactions.
+        reads: The reads of the key, in the order of their transactions.
         ordered: The first versions, whose order the reads show. All others follow them, in an unknown order.
         readers: For each version, the transactions that read it.
     """
@@ -46,12 +50,12 @@ class Versions:
     readers: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
 
     def add_read(self, read: VersionRead, may_differ: bool) -> bool:
-        """Return False if its transaction has read something else before, unless that `may_differ`."""
+        """Record a read. Return False if its transaction read a different value before, unless `may_differ` is set."""
         if not may_differ and self.reads and self.reads[-1].reader == read.reader:
             return same(self.reads[-1].elements, read.elements)
         self.reads.append(read)
         return True
 
     def writers_by_value(self) -> dict[Hashable, int]:
-        """Return the writer of each value, by its `distinct` form."""
+        """Map each written value, as `distinct(value)`, to the transaction that wrote it."""
         return {distinct(value): writer for writer, values in self.writes.items() for value in values}

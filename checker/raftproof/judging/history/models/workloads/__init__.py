@@ -1,6 +1,7 @@
-"""Models for Jepsen's tests of locks, counters, queues, sets and banks.
+"""Models for Jepsen's tests of locks, counters, queues, sets and banks. Read `base` first.
 
-Their invariants are similar to Jepsen's checkers. They follow from linearizability, and need no search.
+Most of them also define invariants like those of Jepsen's checkers, which follow from linearizability but can be
+checked without a search.
 """
 
 from raftproof.judging.history.models.workloads.bank import Bank, OverdraftBank

@@ -20,10 +20,10 @@ from raftproof.judging.history.values import MappingItems, name_of
 
 
 class BankState(NamedTuple):
-    """The balances that are not 0, by account.
+    """The state of a bank, as pairs of an account and its balance. Zero balances are omitted.
 
-    Before the first read they are not known. Then `amounts` has the least balances that the transfers allow, and `most`
-    the greatest that the refused ones allow.
+    Until the first read, the exact balances are unknown. `amounts` then holds the lower bounds that successful
+    transfers imply, and `most` the upper bounds that refused transfers imply.
     """
 
     amounts: frozenset[tuple[str, int]]

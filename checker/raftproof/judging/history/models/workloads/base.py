@@ -50,7 +50,7 @@ def invocation(call: ClientCall) -> int:
 
 
 def answered(calls: Sequence[ClientCall], *functions: str) -> list[Any]:
-    """Return the operations with one of these functions that have a result."""
+    """Return the calls to any of `functions` whose result is known."""
     return [call for call in calls if call.operation.function in functions and call.completed is not None]
 
 
@@ -63,13 +63,19 @@ def by_key(history: ClientHistory) -> Iterable[list[ClientCall]]:
 
 
 def has_final_answer(calls: Sequence[ClientCall], *functions: str) -> bool:
-    """Return whether the last operation with one of these functions has a result, after another function began."""
+    """Return whether the history ends with a usable final read, where `functions` names the reading operations.
+
+    The last such operation must have a result, and must complete after the first write began.
+    """
     tried = [call for call in calls if call.operation.function in functions and not call.is_stale]
     first_other = next((call.invoked for call in calls if call.operation.function not in functions), 0)
     return bool(tried) and (tried[-1].completed or 0) > first_other
 
 
 def in_order_of_events(calls: Sequence[ClientCall]) -> list[tuple[int, Any]]:
-    """Return the position and the operation of each invocation, and of each completion with a result."""
+    """Return all invocations and completions in history order, as pairs (position, call).
+
+    An operation of unknown outcome appears only with its invocation.
+    """
     by_position = {position: call for call in calls for position in call.positions}
     return sorted(by_position.items())

@@ -13,15 +13,18 @@ from raftproof.judging.history.models.base import FINAL_READS, Model, StepCounte
 from raftproof.judging.history.models.workloads.base import Workload, answered, in_order_of_events
 
 FREE_INTERVALS = 100
-"""Intervals of sums that do not count for the limit of a search: it stops exponential work, not long histories."""
+"""How many intervals of possible sums are tracked without charging the search budget.
+
+The budget is meant to stop exponential growth, not to penalize long histories.
+"""
 
 
 Interval = tuple[int, int]
-"""The whole numbers from `low` to `high`, both included. A plain pair, because there may be exponentially many."""
+"""An inclusive range of integers, as (low, high). It is a plain tuple, because there may be very many."""
 
 
 class OpenRead(NamedTuple):
-    """The sum of the additions that completed before a read began, and the amounts of those concurrent with it."""
+    """A read in progress. Its result must be `completed_sum` plus some subset of the concurrent additions."""
 
     completed_sum: int
     concurrent: list[int]
@@ -80,7 +83,10 @@ class Counter(Workload):
                 yield from wrong_sum(call, self._number(call.result), shifted(optional, read.completed_sum))
 
     def _wrong_final_reads(self, calls: Sequence[Any], count: StepCounter) -> Iterator[Anomaly]:
-        """As in Maelstrom, time does not count: a final read has all acknowledged additions."""
+        """Yield an anomaly for each final read whose total is impossible.
+
+        As in Maelstrom, a final read must include every acknowledged addition, regardless of timing.
+        """
         additions = [call for call in calls if call.operation.function == "add"]
         known = self.first + sum(call.operation.value for call in additions if call.completed is not None)
         unknown = [call.operation.value for call in additions if call.completed is None]
@@ -103,7 +109,10 @@ def shifted(sums: Sequence[Interval], amount: int) -> list[Interval]:
 
 
 def with_optional(sums: list[Interval], amounts: Sequence[int], count: StepCounter) -> list[Interval]:
-    """Return the sums after adding any subset of the amounts. The intervals are sorted and disjoint."""
+    """Return all totals that result from adding a subset of `amounts` to one of `sums`.
+
+    Both `sums` and the result are sorted lists of disjoint intervals.
+    """
     for amount in amounts:
         count(max(0, len(sums) - FREE_INTERVALS))
         merged: list[Interval] = []

@@ -23,7 +23,7 @@ from raftproof.judging.history.models.workloads.base import (
 from raftproof.judging.history.values import distinct, short_text
 
 Additions = Mapping[Hashable, list[ClientCall]]
-"""The additions of each element, by its `distinct` form, in the order of their invocations."""
+"""Maps each element, as `distinct(element)`, to the operations that add it, in order of invocation."""
 
 
 class GrowingSet(Workload):
@@ -61,7 +61,7 @@ class GrowingSet(Workload):
         return super().lacks_evidence(history, consistency)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """Sort the reads by size, with the additions between them, and compare that order with real time.
+        """Yield anomalies for elements that are lost, stale, duplicated or were never added.
 
         When only invariants are checked, reads may be stale, except that the last read must contain the elements of all
         earlier additions and reads.
@@ -84,7 +84,11 @@ class GrowingSet(Workload):
         yield from self._disorder(sorted(reads, key=lambda read: len(elements_in(read))), adds)
 
     def _disorder(self, reads: Sequence[Any], adds: Additions) -> Iterator[Anomaly]:
-        """Go through the only possible order. No operation may have completed before one of its predecessors began."""
+        """Yield the anomalies in `reads`, which must be sorted by size.
+
+        Because the set only grows, this is the only order in which they can have happened. Each read must contain the
+        previous read's elements, and the order must agree with real time.
+        """
         known = set(map(distinct, self.first))
         latest: ClientCall | None = None  # of the operations so far, the one that was invoked last
         previous_read: list[ClientCall] = []  # at most one
@@ -121,7 +125,7 @@ def invoked_last(latest: ClientCall | None, others: Sequence[ClientCall]) -> Cli
 
 
 def has_unread_elements(calls: Sequence[ClientCall]) -> bool:
-    """Return whether the final read is missing, and the last one with a result lacks an acknowledged element."""
+    """Return whether an added element may have been lost unnoticed, because the history has no final read."""
     if has_final_answer(calls, "read"):
         return False
     reads = answered(calls, "read")
@@ -141,7 +145,7 @@ def read_then_lost(earlier_reads: Sequence[Any], last_read: Any) -> Iterator[Ano
 
 
 def invented(read: Any, known: set[Hashable], adds: Additions) -> Iterator[Anomaly]:
-    """Yield an anomaly if a read has an element twice, or one that is neither known nor added before its end."""
+    """Yield an anomaly if a read returns an element twice, or returns an element that nobody had added yet."""
     values = {distinct(value): value for value in elements_in(read)}
     if len(values) < len(elements_in(read)):
         yield Anomaly("duplicated", "an element occurs twice", (read,))
@@ -153,7 +157,7 @@ def invented(read: Any, known: set[Hashable], adds: Additions) -> Iterator[Anoma
 def missed(
     first: ClientCall | None, later: Sequence[ClientCall], name: str, shown_by: Sequence[ClientCall] = ()
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly if an operation must follow `first`, but completed before its invocation."""
+    """Yield an anomaly for each operation in `later` that actually completed before `first` began."""
     if first is None:
         return
     for call in later:

@@ -1,7 +1,7 @@
 """The model of a queue.
 
 A queue is hard for the search: each order of concurrent enqueues is a different state, and a wrong order becomes
-apparent only when the elements are taken, much later. So the search is first *guided*: it looks ahead at the order in
+apparent only when the elements are taken, much later. So the first attempt of the search looks ahead at the order in
 which they are taken.
 
 With unique elements and no drain, no search is needed. Such a history is linearizable unless an element is invented,
@@ -40,7 +40,7 @@ from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import ResultAtRevision, distinct, same, short_text
 
 MAX_COMPARED = 32
-"""Elements at the end of a queue that a new one is compared with."""
+"""How many elements at the tail of the queue the search compares with a new element, to prune wrong orders."""
 
 
 class Taken(NamedTuple):
@@ -95,7 +95,7 @@ class Queue(Workload):
         )
 
     def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
-        """Return whether a new element is taken before another one that is in the queue."""
+        """Return whether the history shows that the enqueued element leaves the queue before the element `other`."""
         new = self._taken.get((enqueue.key, enqueue.value))
         old = self._taken.get((enqueue.key, other))
         if new is None:
@@ -152,7 +152,7 @@ class Queue(Workload):
         return KeyAccess()  # a dequeue shows only one element, so `gaps` counts elements instead
 
     def _never_taken(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Multiset[Hashable]:
-        """Return the initial elements and those of some enqueues, without those that any operation takes."""
+        """Return the elements that never leave the queue, among the initial elements and those added by `enqueues`."""
         elements = Multiset(map(distinct, self.first))
         elements.update(distinct(call.operation.value) for call in enqueues)
         return elements - Multiset(distinct(taken.value) for taken in taken_in(calls))
@@ -171,7 +171,7 @@ class Queue(Workload):
             yield from wrongly_empty(stays, answered(calls, "dequeue"))
 
     def _taken_too_often(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
-        """No element is dequeued more often than it had been enqueued by then."""
+        """Yield an anomaly if an element is dequeued more often than it had been enqueued by then."""
         waiting = deque(enqueues)
         offered = Multiset(map(distinct, self.first))
         times_taken = Multiset[Hashable]()
@@ -185,7 +185,7 @@ class Queue(Workload):
                 yield Anomaly("duplicated" if offered[element] else "unexpected", reason, (taken.call,))
 
     def _lost(self, calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
-        """Every element is taken if it was enqueued before the queue was last found empty."""
+        """Yield an anomaly if elements were never dequeued, although the queue was later found empty."""
         takes = answered(calls, "drain", "dequeue")
         empties = [call for call in takes if call.result is None or call.operation.function == "drain"]
         unknown = Multiset(call.operation.function for call in calls if call.completed is None)
@@ -210,7 +210,7 @@ def taken_in(calls: Sequence[ClientCall]) -> Iterator[Taken]:
 
 
 def reordered(unique_enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
-    """No element leaves the queue before one whose enqueue completed before its own began."""
+    """Yield an anomaly for each element that leaves the queue ahead of an element that was enqueued before it."""
     taken_by_value = {distinct(taken.value): taken for taken in taken_in(calls)}
     # Of the completed enqueues, only the one whose element is taken last can show a fault.
     last_enqueue: Any = None
@@ -229,14 +229,14 @@ def reordered(unique_enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]
 
 
 class Stay(NamedTuple):
-    """A unique element: its enqueue, and its dequeue if it can have one."""
+    """An element's stay in the queue, from its enqueue to its dequeue. `dequeue` is None if it never leaves."""
 
     enqueue: ClientCall
     dequeue: ClientCall | None
 
     @property
     def leaves_from(self) -> float:
-        """The element is certainly in the queue from the completion of its enqueue up to this position."""
+        """The earliest position in the history at which the element can leave the queue, or infinity."""
         return self.dequeue.invoked if self.dequeue else math.inf
 
     @property
@@ -245,7 +245,11 @@ class Stay(NamedTuple):
 
 
 def stays_in(calls: Sequence[ClientCall]) -> list[Stay]:
-    """Dequeues of unknown outcome get the elements that no other has: the earliest the oldest, which is never worse."""
+    """Pair each enqueue with the dequeue that removed its element.
+
+    An element that no dequeue returned may have been removed by a dequeue of unknown outcome. The oldest such element
+    is paired with the earliest such dequeue, which is the most lenient choice.
+    """
     takers = {distinct(taken.value): taken.call for taken in taken_in(calls)}
     unknown = (call for call in calls if call.completed is None and call.operation.function == "dequeue")
     enqueues = [call for call in calls if call.operation.function == "enqueue"]
@@ -258,7 +262,10 @@ def stays_in(calls: Sequence[ClientCall]) -> list[Stay]:
 
 
 def overtaken_for_good(stays: Sequence[Stay]) -> Iterator[Anomaly]:
-    """No element is taken while an earlier one is certainly there. `stays` are sorted by the ends of their enqueues."""
+    """Yield an anomaly if an element is dequeued while an older element is certainly still in the queue.
+
+    `stays` must be sorted by the completion of their enqueues.
+    """
     waiting = deque(stay for stay in stays if stay.enqueue.completed)
     longest: Stay | None = None
     for stay in sorted(stays, key=lambda stay: stay.enqueue.invoked):
@@ -270,7 +277,7 @@ def overtaken_for_good(stays: Sequence[Stay]) -> Iterator[Anomaly]:
 
 
 def wrongly_empty(stays: Sequence[Stay], dequeues: Sequence[ClientCall]) -> Iterator[Anomaly]:
-    """At some moment of a dequeue that finds no element, none is certainly there."""
+    """Yield an anomaly for each dequeue that found nothing, although the queue was never empty while it ran."""
     periods: list[list[Stay]] = []  # without a gap; each of its stays ends later than the one before
     for stay in stays:
         if stay.enqueue.completed is None or stay.leaves_from < stay.enqueue.end:

@@ -35,11 +35,11 @@ const (
 	replyLeg   leg = "reply"
 )
 
-// Some libraries have a watchdog, which takes a lock that is held for long for a deadlock.
+// Some libraries have a watchdog that reports a deadlock when a lock is held for too long.
 const longestPauseInLock = 300 * time.Millisecond
 
-// A throw is a kind of occasion for a fault. Its dice depend on the step, and on how often it has occurred in the step.
-// So they are the same after an unrelated fault is removed.
+// A throw identifies a place where a fault may strike. Its random numbers depend only on the step and on how often
+// the step has passed this place, so they stay the same when an unrelated fault is removed.
 type throw struct {
 	at           string
 	server, peer int
