@@ -12,7 +12,8 @@ Read `judge` first. A file goes through these modules:
 
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
 from raftproof.judging.history.judge import judge_history
-from raftproof.judging.history.models.base import KeyValue, Model, Register
+from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.models.registers import KeyValue, Register
 from raftproof.judging.history.models.unknown_start import ARBITRARY
 from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.result import HistoryJudgement

@@ -13,8 +13,9 @@ from raftproof.judging.history.formats import jepsen, robustness
 from raftproof.judging.history.formats.edn import edn_value
 from raftproof.judging.history.formats.json_lines import json_text, json_value, read_json_history
 from raftproof.judging.history.models import workloads
-from raftproof.judging.history.models.base import KeyValue, Model, Register
+from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.models.registers import KeyValue, Register
 from raftproof.judging.history.models.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftproof.judging.history.values import text_of
 

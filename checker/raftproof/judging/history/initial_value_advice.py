@@ -8,7 +8,8 @@ from raftproof.judging.history.events import UNKNOWN, ClientCall
 from raftproof.judging.history.explanation import HistoryExplanation, LimitedSearcher
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import ModelSteps, search, search_all
-from raftproof.judging.history.models.base import Model, SingleValueModel
+from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.shrinking import HistoryShrinker, numbers_of
 from raftproof.judging.history.values import distinct
 

@@ -37,7 +37,8 @@ from raftproof.judging.history.formats import robustness
 from raftproof.judging.history.formats.folders import find_runs, history_file, unread_files
 from raftproof.judging.history.formats.jepsen import quoted
 from raftproof.judging.history.formats.json_lines import READS
-from raftproof.judging.history.models.base import Model, SingleValueModel
+from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
 from raftproof.judging.history.models.workloads.base import answered
 from raftproof.judging.history.refusals import Refusal, refusal_of

@@ -13,7 +13,8 @@ from raftproof.judging.history.explanation import (
 )
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.models.anomaly import Anomaly
-from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, Model, SingleValueModel
+from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, Model
+from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.values import distinct, short_text, text_of
 from raftproof.judging.judgement import Details, Violation, titled

@@ -20,7 +20,8 @@ from typing import Any
 from raftproof.judging.history.events import UNKNOWN, ClientCall, cut, forgotten
 from raftproof.judging.history.explanation import MAX_TRIAL_STEPS, HistoryExplanation, LimitedSearcher
 from raftproof.judging.history.linearizability import SearchResult
-from raftproof.judging.history.models.base import KeyValue, Model, Register
+from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.models.registers import KeyValue, Register
 from raftproof.judging.history.models.unknown_start import UnknownKeyValue, UnknownRegister
 from raftproof.judging.history.values import distinct, same
 

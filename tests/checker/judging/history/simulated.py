@@ -10,8 +10,8 @@ from typing import Any
 
 from raftproof.judging.history import ClientCall, ClientEvent, Model, Operation
 from raftproof.judging.history.events import ClientHistory, paired
-from raftproof.judging.history.models.base import KeyValue, Register
 from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.models.registers import KeyValue, Register
 from raftproof.judging.history.values import MappingItems, ResultAtRevision, to_hashable
 
 State = dict[str, Any]

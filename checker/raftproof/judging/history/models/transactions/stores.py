@@ -9,15 +9,8 @@ from typing import Any, NamedTuple
 from raftproof.common.errors import FormatError
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
-from raftproof.judging.history.models.base import (
-    SEQUENTIAL,
-    KeyAccess,
-    Model,
-    SingleValueModel,
-    State,
-    StepCounter,
-    require,
-)
+from raftproof.judging.history.models.base import SEQUENTIAL, KeyAccess, Model, State, StepCounter, require
+from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.transactions.dependencies import DependencyGraph
 from raftproof.judging.history.models.transactions.versions import (
     INITIAL,
