@@ -27,8 +27,8 @@ These reductions speed up the search without changing its answer:
 
 Two shortcuts can end a long search of a register's history: `Model.unique_values` and `Model.is_plainly_stale`.
 
-An operation has an unknown outcome if it timed out or its client crashed. Sets of
-operations are integers with a bit for each, because the search hashes and compares millions of them.
+An operation has an unknown outcome if it timed out or its client crashed. Sets of operations are integers with a bit
+for each, because the search hashes and compares millions of them.
 """
 
 import math

@@ -30,7 +30,7 @@ START = {
 @pytest.mark.parametrize("network", Network)
 def test_a_trace_is_valid_and_read(network: Network, tmp_path: Path) -> None:
     header = {"format": FORMAT, "servers": ["a"], "network": network.value}
-    schema = json.loads((PACKAGE / "oracle/trace/trace.schema.json").read_text(encoding="utf-8"))
+    schema = json.loads((PACKAGE / "judging/trace/trace.schema.json").read_text(encoding="utf-8"))
     jsonschema.Draft202012Validator(schema).validate(header)
     file = tmp_path / "trace.jsonl"
     file.write_text(f"{json.dumps(header)}\n{json.dumps(START)}\n", encoding="utf-8")
