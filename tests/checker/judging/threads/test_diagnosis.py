@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from raftproof.judging.findings.merging import Finding
-from raftproof.judging.report.narrators.threads import TimelineNarrator
+from raftproof.judging.report.narrators.threads import ThreadsNarrator
 from raftproof.judging.threads.events import NOBODY, RecordedEntry, RecordedMessage, RecordedState, RunEvent
 from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.reproductions import RunReproduction, reproduction_of
@@ -117,7 +117,7 @@ def test_sends_under_a_lock_are_no_race() -> None:
 
 
 def test_a_deletion_is_told_completely_although_a_picture_shows_only_the_last_entries() -> None:
-    steps = TimelineNarrator(explain(RUNS["wrong-log-after-entries"])).narration.steps
+    steps = ThreadsNarrator(explain(RUNS["wrong-log-after-entries"])).narration.steps
     assert any("deleting its own entries 1 to 20" in step.text for step in steps)
 
 
