@@ -19,7 +19,7 @@ BEFORE_ALL = -(2**62)
 
 
 @dataclass(slots=True)
-class ValueGroup:
+class WriteAndReads:
     """The write of one value, followed by all reads that returned the value. The initial value has only reads."""
 
     first_completion: float
@@ -41,10 +41,10 @@ class UniqueValues:
 
     def linearization(self, until: float = math.inf) -> list[ClientCall] | None:
         """Return a linearization of the history up to the position `until`, or None if there is none."""
-        groups = {self._first: ValueGroup(BEFORE_ALL, BEFORE_ALL)}
+        groups = {self._first: WriteAndReads(BEFORE_ALL, BEFORE_ALL)}
         for value, write in self._writes.items():
             is_known = write.completed is not None and write.completed <= until
-            groups[value] = ValueGroup(write.end if is_known else math.inf, write.invoked, [write])
+            groups[value] = WriteAndReads(write.end if is_known else math.inf, write.invoked, [write])
         for value, read in self._reads:
             end = read.end
             if end > until:

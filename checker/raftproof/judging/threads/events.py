@@ -61,7 +61,7 @@ class RunEvent(Struct, frozen=True, gc=False):
     - step: The schedule's step with the id `index` begins.
     - start, crash, failure: `server` starts, is crashed, or is about to panic or exit.
     - partition, elect, transfer, watch: The `ScheduleStep` of this name takes effect.
-    - recover, liveness_test_ends: A liveness test begins or ends. `servers` stay down during the test. If `ok` is set,
+    - recover, recovery_ends: A liveness test begins or ends. `servers` stay down during the test. If `ok` is set,
       the other servers must apply `command` or a later command.
     - waiter: After a stall, a goroutine is waiting at `place` for `text`. `ok` means that it holds a lock.
     - fault: A `fault` hits the message of `call`, or the goroutine at `place`. `ok` means that a lock is held.
@@ -89,7 +89,7 @@ class RunEvent(Struct, frozen=True, gc=False):
 
     kind: Literal[
         "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "watch", "recover",
-        "liveness_test_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply",
+        "recovery_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply",
         "snapshot", "restore", "call", "deliver", "reply", "return", "saved", "state", "unreadable",
     ]  # fmt: skip
     time: int = 0

@@ -123,7 +123,7 @@ class RunMonitor:
             "apply": self._check_apply,
             "restore": self._check_restore,
             "recover": self._begin_liveness_test,
-            "liveness_test_ends": self._check_liveness_test,
+            "recovery_ends": self._check_liveness_test,
         }
         for position, event in enumerate(self._events):
             if event.kind in checks:

@@ -17,7 +17,7 @@ def promises(server: int, command: int, index: int, term: int) -> RunEvent:
 
 
 def liveness_test(*events: RunEvent, down: tuple[int, ...] = (), needs_commit: bool = True) -> list[RunEvent]:
-    return [RunEvent("recover", servers=down, command=X2, ok=needs_commit), *events, RunEvent("liveness_test_ends")]
+    return [RunEvent("recover", servers=down, command=X2, ok=needs_commit), *events, RunEvent("recovery_ends")]
 
 
 def all_apply(*servers: int) -> list[RunEvent]:

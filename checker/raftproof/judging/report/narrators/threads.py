@@ -268,7 +268,7 @@ def log_text(event: RunEvent) -> str:
     name, peer = server_name(event.server), server_name(event.peer)
     if event.kind in OF_THE_NETWORK:
         return network_text(event)
-    if event.kind in ("library", "step", "watch", "end", "liveness_test_ends", "unreadable", "saved"):
+    if event.kind in ("library", "step", "watch", "end", "recovery_ends", "unreadable", "saved"):
         return ""
     if event.state:
         state = event.state

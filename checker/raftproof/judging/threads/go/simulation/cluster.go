@@ -291,7 +291,7 @@ func (c *cluster) recover(down []int, needsCommit bool, longest time.Duration) {
 	if !isRecovered {
 		c.recordWaiters(longest / 3)
 	}
-	c.record(event{Kind: "liveness_test_ends"})
+	c.record(event{Kind: "recovery_ends"})
 	if !isRecovered {
 		c.end("")
 	}
