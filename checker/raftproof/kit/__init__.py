@@ -1,6 +1,6 @@
 """Everything for writing an adapter: a kit for each language, and templates that use the kits.
 
-A kit implements the protocol of docs/reference/adapter-protocol.md, so that an adapter only has to call its library.
+A *kit* implements the protocol of docs/reference/adapter-protocol.md, so that an adapter only has to call its library.
 In Python, subclass `Server` or `EventLoopServer`, and call `serve`. Read templates/python/adapter.py first.
 
 - `python`, `c`, `go`, `java`, `javascript`, `rust`: the kits.

@@ -22,7 +22,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     shrunk_reproduction,
     violation_symptom,
 )
-from raftproof.judging.adapter.suite.capability_checks import run_capability_checks, suspect_features
+from raftproof.judging.adapter.suite.capability_checks import needed_checks, run_capability_checks
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import narration_block
@@ -143,7 +143,7 @@ def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequen
     """
     __tracebackhide__ = True
     cluster = run.cluster
-    features = suspect_features(cluster.can, cluster.duties.counts)
+    features = needed_checks(cluster.can, cluster.duties.counts)
     for schedule in run_capability_checks(adapter, cluster.setup, cluster.can, features):
         trial = replay(adapter, schedule)
         for symptom in symptoms_of(trial, allowed):

@@ -1,20 +1,27 @@
-"""Drive another implementation of Raft through its adapter, and list its bugs: `raftproof judge adapter`.
+"""Test another Raft library, and list its bugs: `raftproof judge adapter`.
 
-From the outside in:
+The judge controls the library through an *adapter*, a small program that executes one event per request. Read `api`
+first, and then `cluster`, which sends each event to the adapter and has the resulting steps checked.
 
-- `api` and `verdict`: the entry point and the result type. The `suite` divides one budget among all test methods.
-- `self_check` tests the adapter, whose `capabilities` list the supported features. `schedules` and `tapes` choose
-  events.
-- `duties` checks in each step what a server must do, and `liveness test` whether the whole cluster makes progress.
-- `reproductions` explains failed runs, using `replay` and `shrinking`. `descriptions` describes events for reports.
-- `coverage` finds the inputs that were never sent, and the library's code that never ran.
-- `cluster` is the only driver: it sends each event to the adapter, and each step of the response to the oracle.
-  `network` stores the messages in flight.
-- `protocol` defines the requests and responses, and `process` manages the child process that answers them.
-  `starting` creates an adapter from a command or a server class.
-- `reference` is the adapter for our own implementation, and `queued_reference` is a variant with pending writes.
+Choosing what happens:
 
-`model_checking` is no part of the judge. It searches small clusters exhaustively, for `raftproof check --adapter`.
+- `suite` runs all tests within one budget. Before them, `self_check` tests the adapter itself.
+- `schedules` contains the scripted runs, and `tapes` generates the random runs.
+- `network` and `clocks` decide which deliveries and clock ticks are allowed.
+
+Judging what has happened:
+
+- `duties` checks that each server does what it must, and `liveness` checks that the cluster makes progress.
+- `reproductions` explains failed runs, with the help of `replay`, `shrinking`, `step_descriptions` and `tracebacks`.
+- `baseline` recognises known findings, `coverage` lists what went untested, and `verdict` sums everything up.
+
+Talking to an adapter:
+
+- `protocol` defines the requests and responses, and `capabilities` asks which of them an adapter supports.
+- `startup` starts an adapter, and `process` manages its child process.
+
+Two packages are not part of the judge. `reference` contains the adapters for our own Raft, and `model_checking`
+searches small clusters exhaustively, for `raftproof check --adapter`.
 """
 
 from typing import TYPE_CHECKING

@@ -102,7 +102,7 @@ def judge_adapter(
         earlier: A folder that `raftproof judge adapter --save` has written. Its findings are replayed first.
         corpus: The `corpus` of an earlier judgement. The random runs then continue from the rare states that it has
             reached, and differ from that judgement's runs even with the same seed.
-        checkpoint: Called with the corpus so far after each round of random runs. If you save it, a long run that is
+        checkpoint: Called regularly with the corpus during the random runs. If you save it, a long run that is
             killed loses little.
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.

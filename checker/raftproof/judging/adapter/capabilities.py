@@ -1,4 +1,4 @@
-"""The features that an adapter offers."""
+"""Find out which optional requests and options an adapter supports."""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -11,7 +11,7 @@ from raftproof.model import Network
 
 
 class Capabilities(NamedTuple):
-    """The name of an adapter's library, its network, its field "can", and the premises of its traces."""
+    """What an adapter supports (`can`), the library that it wraps, and its assumptions about network and disk."""
 
     library: str
     network: Network
@@ -22,7 +22,9 @@ class Capabilities(NamedTuple):
 
 
 def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008
-    """Ask an adapter. It need not declare "change", so that one is tried.
+    """Start a run to find out what an adapter supports.
+
+    An adapter may support membership changes without declaring them, so one such request is tried as well.
 
     Raises AdapterError, and InconclusiveError if the adapter does not respond.
     """

@@ -9,13 +9,13 @@ from raftproof.oracle.steps import PreVote, RequestVote, TraceState, TraceStep
 TimerKind = Literal["timeout", "heartbeat", "check_quorum"]
 
 UNITS_PER_TICK = 1_000_000
-"""Leads are whole numbers, so that rounding errors cannot add up to a tick."""
+"""Differences between clocks are stored as whole numbers of these units, to avoid rounding errors."""
 
 ASSUMED_CLOCK = DeclaredClock(heartbeat_ticks=1, min_election_ticks=2, max_election_ticks=10)
 """The clock of a run in which the library's own timers do not run. Its unit is the heartbeat interval."""
 
 MAX_AWAITED_TIMEOUTS = 4
-"""A "timeout" that consists of ticks waits for a campaign for this many of the longest election timeouts."""
+"""When ticks stand in for a "timeout" request, we wait this many election timeouts for the server to campaign."""
 
 
 def duration_of(do: EventKind, clock: DeclaredClock) -> int:
@@ -31,11 +31,11 @@ def duration_of(do: EventKind, clock: DeclaredClock) -> int:
 
 
 class DriftingClocks:
-    """Keeps the clocks of the running servers within a drift d.
+    """Decides which servers' clocks may tick, so that no clock runs faster than the allowed drift d permits.
 
-    The *lead* of A over B grows by 1 with each tick of A, and falls by 1 + d with each tick of B, but not below 0. A
-    may tick only while all its leads are below 1 + d. So in any interval in which B ticks k times, A ticks fewer than
-    (k + 1)(1 + d) + 1 times. Because the cluster enforces this for each event, shrinking cannot make a clock illegal.
+    For each pair of servers, we track how far A is ahead of B. This lead grows by 1 when A ticks, and shrinks by 1 + d
+    when B ticks, down to 0. A may tick only while all its leads are below 1 + d. So while B ticks k times, A ticks
+    fewer than (k + 1)(1 + d) + 1 times. The limit is enforced for every event, so shrunk schedules respect it too.
 
     Attributes:
         order: The running servers, sorted by their last tick. It is always legal to tick them in this order.
@@ -67,7 +67,7 @@ class DriftingClocks:
 
 
 def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
-    """Return the timer that has fired in the step of a tick or a timer, or None if the step shows none."""
+    """Infer from the effects of a step which of the library's timers has fired. Returns None if none has."""
     after = step.state
     if before.role == "leader":
         if after.role != "leader":
@@ -81,7 +81,7 @@ def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
 
 
 def has_timed_out(step: TraceStep, before: TraceState) -> bool:
-    """Return whether the step of a tick shows that the election timer has expired. A repeated vote request does not."""
+    """Return whether a step shows that the election timer has expired. Merely resending a vote request does not."""
     is_same_campaign = before.role == step.state.role == "candidate" and before.term == step.state.term
     is_retry = is_same_campaign and not any(isinstance(message, PreVote) for message in step.sends)
     return infer_timer(step, before) in ("timeout", "check_quorum") and not is_retry

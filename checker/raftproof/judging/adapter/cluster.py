@@ -1,4 +1,4 @@
-"""The adapter driver: sends events, tracks the reported states and messages, and passes each step to the oracle."""
+"""Control a library's cluster through its adapter: send events, track states and messages, and check each step."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple, get_args
@@ -127,7 +127,7 @@ class AdapterCluster:
         clocks: Decides which servers may tick, in a run with ticks.
         pending: The number of incomplete writes on each server.
         failed: The servers on which a write has failed since they started. These servers are allowed to stop.
-        stalled: The servers whose disk writes are held back. *Macro steps*, which execute many events at once (such as
+        stalled: The servers whose disk writes are held back. Macro steps, which execute many events at once (such as
             a whole election), complete the writes of all other servers.
         lagging: The servers that are kept from applying entries. Macro steps let all other servers apply theirs.
         changes: The number of steps that have changed a state, a log or a disk.
@@ -228,8 +228,10 @@ class AdapterCluster:
 
     @property
     def deviations(self) -> dict[str, Deviation]:
-        """The first deviation from each guard and each promised duty."""
-        found = (each for neglect in self.duties.neglects for each in self.executed[neglect.position].deviations)
+        """The first deviation of each kind in this run, keyed by the name of the violated guard or duty."""
+        found = (
+            deviation for neglect in self.duties.neglects for deviation in self.executed[neglect.position].deviations
+        )
         return {deviation.guard: deviation for deviation in reversed(list(found))} | self.validator.deviations
 
     @property
@@ -342,7 +344,10 @@ class AdapterCluster:
         return True
 
     def _on_unsupported(self, event: ClusterEvent, reason: str) -> bool:
-        """Take back an event that the adapter does not support. If ticks can replace the event, execute those."""
+        """Remove an event that the adapter has refused from the record, and return whether it ran in another way.
+
+        If the library runs its own timers, a refused timeout or heartbeat is retried by advancing the server's clock.
+        """
         self.executed.pop()
         self.request_counts.pop()
         if event.do not in ("timeout", "heartbeat") or not self.has_ticks:
@@ -371,7 +376,10 @@ class AdapterCluster:
                 return
 
     def _repeat_with_crash(self, tick: ClusterEvent) -> tuple[TraceStep, ...]:
-        """Repeat the run, and crash within its last tick. Only now is it known that this tick fires the timer."""
+        """Replay the whole run so far, but let the server crash in the middle of the last tick.
+
+        The crash belongs in the tick that fires a timer, and we learn which tick that is only by executing it.
+        """
         self.requests.pop()
         for request in self.requests:
             self.adapter.ask(request)
@@ -442,7 +450,7 @@ class AdapterCluster:
             executed.deviations.extend(self.deviation_of(neglect) for neglect in neglects if neglect.is_promised)
 
     def _view_after(self, executed: Executed) -> ReportedServer:
-        """Return the view of the event's server after the event. The old view is reused if nothing has changed."""
+        """Return what the duty checks need to know about the event's server. The record is reused if unchanged."""
         server = executed.event.server
         view = self.duties.history.views[server]
         is_same = self.states[server] == view.state and self.pending[server] == view.pending

@@ -1,8 +1,7 @@
-"""The messages of a run: their origins, and which of them the network may still deliver.
+"""Simulate the network of an adapter's cluster: store all sent messages, and decide which may still arrive.
 
-The simulator's `MessagePool` looks similar, but serves a different purpose. There a message is a value, and an old one
-may be forgotten, because the model holds the real network. Here this class is the network: it must find any message
-again by its origin when a schedule is replayed or shrunk, and decide whether that delivery is still legal.
+Unlike the simulator's `MessagePool`, this network never forgets a message. Replaying or shrinking a schedule must be
+able to find any message again, by the event that sent it.
 """
 
 from collections.abc import Iterable
@@ -19,7 +18,7 @@ Link = tuple[str, str]
 
 
 class Origin(NamedTuple):
-    """The identity of a message. Unlike the adapter's id, it stays the same when other events are removed."""
+    """Identifies a message by the event that sent it. Unlike the adapter's message id, this survives shrinking."""
 
     source: int
     """The number of the event during which it was sent."""
@@ -70,12 +69,12 @@ class SentMessages:
         return self._origins[message.id]
 
     def delivery(self, message: Message, number: int) -> ClusterEvent:
-        """Return the event with this number that delivers a message."""
+        """Return an event that delivers `message`. `number` is the event's sequence number."""
         source, to, position = self._origins[message.id]
         return ClusterEvent(number, "deliver", to, message.sender, source, position, type(message).__name__)
 
     def find(self, event: ClusterEvent) -> Message | None:
-        """Return the message of a delivery, None if it does not exist or the network may not deliver it now."""
+        """Return the message that an event delivers, or None if it was never sent or can no longer arrive."""
         message = self._by_origin.get((event.source, event.server, event.position))
         return message if message is not None and self.may_arrive(message) else None
 
@@ -97,7 +96,10 @@ class SentMessages:
             self.waiting[:] = filter(self.may_arrive, self.waiting)
 
     def set_aside(self, message: Message) -> None:
-        """Remove a message from `waiting`. It may still arrive: on a fifo network, until a later one does."""
+        """Treat a message as delayed or lost, by removing it from `waiting`.
+
+        It can still be delivered explicitly, except on a FIFO network after a later message has overtaken it.
+        """
         for position, waiting in enumerate(self.waiting):
             if waiting is message:
                 del self.waiting[position]

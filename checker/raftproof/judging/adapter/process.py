@@ -127,7 +127,10 @@ class AdapterProcess:
         return self._ask(request)
 
     def _has_leaked(self) -> bool:
-        """Look at the memory only now and then, because that takes as long as playing a tape."""
+        """Return whether the adapter uses so much memory that it should be restarted.
+
+        Measuring is slow, so the answer is simply False if the last measurement was recent.
+        """
         if time.monotonic() < self._next_memory_check:
             return False
         self._next_memory_check = time.monotonic() + MEMORY_CHECK_S
@@ -151,10 +154,10 @@ class AdapterProcess:
         return response
 
     def _line(self, request: Mapping[str, Any]) -> bytes:
-        """Send a request; return the line of its response.
+        """Send a request, and return the response as a raw line.
 
-        Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later,
-        NoResponseError after a timeout, because a slow adapter is not wrong.
+        Raises AdapterError if the adapter exits before its first response, StoppedError if it exits later, and
+        NoResponseError after a timeout.
         """
         try:
             line = self._exchange(msgspec.json.encode(request) + b"\n")
@@ -178,10 +181,10 @@ class AdapterProcess:
         raise StoppedError(text, essence) if self._has_responded or request["do"] == "play" else AdapterError(text)
 
     def _exchange(self, request: bytes) -> bytes | None:
-        """Write a request, return the next line; b"" at the end of the output, None on timeout.
+        """Write a request, and read the next line. Returns b"" at the end of the output, or None after a timeout.
 
-        It writes and reads in one loop, and never blocks in either: the timeout must also end an adapter that does not
-        read its input. Raises MemoryError if the adapter keeps growing.
+        Neither writing nor reading blocks, so the timeout also applies to an adapter that does not read its input.
+        Raises MemoryError if the adapter's memory keeps growing.
         """
         stdin = self._stdin.fileno()
         stdout = self._stdout.fileno()
@@ -213,7 +216,7 @@ class AdapterProcess:
         return line
 
     def _end(self) -> str:
-        """Wait for a process with a closed stdout; return how it ended."""
+        """Wait for the process to exit after it has closed its stdout, and describe how it ended."""
         timeout = CpuTimeout(self._process.pid, EXIT_TIMEOUT_S)
         while self._process.poll() is None and not timeout.is_over():
             with suppress(subprocess.TimeoutExpired):
@@ -226,9 +229,10 @@ class AdapterProcess:
         return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal_name(-code)}"
 
     def release(self) -> None:
-        """Kill a process that owes a response, or let an idle one write its coverage data.
+        """Prepare for shutdown. It is safe to call this method from another thread.
 
-        Any other process ends when its stdin does. Another thread may call this.
+        A busy or failed adapter is killed. An adapter that records coverage gets time to write its data first. Any
+        other adapter is left alone, because it exits when its stdin is closed.
         """
         if self._has_failed:
             kill(self._process)
@@ -253,17 +257,17 @@ class AdapterProcess:
 
 
 def last_words(stderr: str) -> str:
-    """Return what a process has said about its end. Many runtimes add a stack or some advice after that."""
+    """Extract the error message from a dead process's stderr, without the stack trace or advice that follows it."""
     complaints = re.findall(r"(?im)^(?!\s).*(?:panic|assert|fatal|error|exception)(?:.*:\n)?.*", stderr)
     return " ".join(" ".join(complaints or stderr.splitlines()[-1:]).split())
 
 
 def signal_name(number: int) -> str:
-    return next((each.name for each in signal.Signals if each == number), f"signal {number}")
+    return next((known.name for known in signal.Signals if known == number), f"signal {number}")
 
 
 def unwritten_part(pipe: int, data: bytes) -> bytes:
-    """Write as much as a pipe takes at once; return the rest."""
+    """Write as much data to a pipe as is possible without blocking, and return the rest."""
     try:
         return data[os.write(pipe, data) :]
     except BlockingIOError:
@@ -308,7 +312,7 @@ def resident_bytes(session: int) -> int:
 
 
 def sum_over(session: int, measure: Callable[[Path], int]) -> int:
-    """Add up a figure from the directories in /proc of all processes of a session."""
+    """Return the sum of `measure` over all processes in a Unix session. It gets each one's directory in /proc."""
     total = 0
     for status in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError, IndexError):  # the process has ended, or the kernel lacks these figures
@@ -318,13 +322,13 @@ def sum_over(session: int, measure: Callable[[Path], int]) -> int:
 
 
 def session_of(stat: Path) -> int:
-    """Read the session from /proc/PID/stat, where it follows "pid (name) state parent group"."""
+    """Return a process's session id, which is the fourth field after the name in /proc/PID/stat."""
     _, _, after_name = stat.read_bytes().rpartition(b")")
     return int(after_name.split()[3])
 
 
 def waited_nanoseconds(schedstat: Path) -> int:
-    """Read the time in the run queue from a thread's schedstat, where it follows the time on a CPU."""
+    """Return how long a thread has waited for a CPU, which is the second field in its schedstat file."""
     return int(schedstat.read_bytes().split()[1])
 
 

@@ -32,7 +32,7 @@ BEGIN = 0
 
 
 class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """The fields of "begin" that set options of the library. An adapter declares those that it knows."""
+    """The options for one run, which the adapter receives in the request "begin"."""
 
     pre_vote: bool = False
     batch: int | None = None
@@ -133,12 +133,12 @@ class ClusterSetup(NamedTuple):
     def __str__(self) -> str:
         text = counted(len(self.members), "server")
         if self.spares:
-            text += f" and {counted(len(self.spares), 'spare')}"
+            text += f" and {counted(len(self.spares), 'non-member')}"
         return ", ".join([text, *self.options.describe()])
 
 
 class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shrunk."""
+    """One event of a run, such as a timeout or a delivery. It keeps its meaning when shrinking removes other events."""
 
     number: int
     """Its identity, from 1. It stays the same when earlier events are removed."""
@@ -151,7 +151,7 @@ class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
     source: int = BEGIN
     position: int = 0
     message_type: str | None = None
-    """If shrinking has removed the source, a waiting message of this type on the same link stands in."""
+    """The type of the delivered message. If shrinking has removed that message, another of this type is used."""
 
     data: str | None = None
     """The value of a proposal or the name of a read, if a script has chosen it."""
@@ -218,7 +218,7 @@ class StackFrame(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
 
 
 def without_helpers(traceback: tuple[StackFrame, ...]) -> tuple[StackFrame, ...]:
-    """Return a traceback that ends at the caller of any logger or assertion helper that has raised the failure."""
+    """Remove loggers and assertion helpers from the end of a traceback, so that it ends at the code that failed."""
     callers = traceback
     while callers and is_failure_helper(callers[-1].function, callers[-1].file):
         callers = callers[:-1]
@@ -319,7 +319,7 @@ def parse_response(said: Any) -> AdapterResponse:
 
 
 def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
-    """Return the first missing, unexpected or wrong field of a response; "" if there is none."""
+    """Describe the first missing, unexpected or wrong field of a response, or return "" if the response is valid."""
     if (response.steps is None) + (response.error is None) + (response.unsupported is None) != 2:
         return 'expected exactly one of "steps", "error" and "unsupported"'
     header = response.header

@@ -59,12 +59,12 @@ def replay(
 
 
 def impossible_events(schedule: Schedule, run: FinishedRun) -> int:
-    """Return how many events of a schedule its replay has skipped."""
+    """Return how many events of a schedule could not be executed in its replay."""
     return len({event.number for event in schedule.events} - {event.number for event in run.cluster.events})
 
 
 def problem_of_replay(schedule: Schedule, run: FinishedRun) -> str:
-    """Return why a replay says nothing about the library, such as an unsupported request, or else ""."""
+    """Return why a replay is inconclusive, for example because a request is unsupported, or "" if it is not."""
     cluster = run.cluster
     lacking: list[str] = [event.do for event in schedule.events if not cluster.supports(event.do)]
     lacking += ["learners" for event in schedule.events if event.to == "learner" and "learners" not in cluster.can]

@@ -37,7 +37,7 @@ HEARTBEAT_ROUNDS = 3
 
 
 class WrongAnswerError(Exception):
-    """Raised when an adapter fails a question."""
+    """Raised when an adapter fails one of the self-check's tests."""
 
 
 class NotApplicableError(Exception):
@@ -95,7 +95,10 @@ class ProposedEntry(NamedTuple):
 
 @dataclass
 class QuestionScripts:
-    """The scripts of the questions. They raise InconclusiveError if they cannot reach the situation to ask about."""
+    """The tests of the self-check, with one method for each of the `QUESTIONS`.
+
+    A test raises InconclusiveError if it cannot bring the cluster into the situation that it needs.
+    """
 
     adapter: Adapter
     setup: ClusterSetup
@@ -319,7 +322,10 @@ class QuestionScripts:
 
 
 def measure_timers(cluster: CheckedCluster) -> list[tuple[str, str | None]]:
-    """Compare the timers of a working cluster with its declared clock; return the timer that each event has fired."""
+    """Check that the library's timers expire when the adapter says they do.
+
+    Returns the server of each event with the timer that fired, if any, so that two runs can be compared.
+    """
     clock = cluster.declared_clock
     assert clock is not None
     leader = cluster.running_leaders()[0]
@@ -396,7 +402,7 @@ def replaces_leader(cluster: CheckedCluster, leader: str, followers: list[str]) 
 
 
 class Question(NamedTuple):
-    """A question, and the advice for an adapter that fails it."""
+    """One test of the self-check: its code, the question that it answers, and advice in case it fails."""
 
     script: Callable[[QuestionScripts], object]
     text: str
@@ -493,8 +499,8 @@ QUESTIONS = (
     ),
     Question(
         QuestionScripts.spare,
-        "Does a spare wait until it is added?",
-        "start a spare as the library starts a server that joins: without members, or as a non-voter",
+        "Does a new server wait until it is added?",
+        'start each of the "spares" like a server that joins: without members, or as a non-voter',
     ),
     Question(
         QuestionScripts.clock,
@@ -506,7 +512,7 @@ QUESTIONS = (
 
 @dataclass(frozen=True)
 class QuestionResult:
-    """The answer to one of QUESTIONS. `name` is that of its script."""
+    """The result of one test of the self-check. `name` is the name of its method in `QuestionScripts`."""
 
     name: str
     question: str
@@ -521,9 +527,10 @@ class QuestionResult:
 def run_self_check(
     adapter: Adapter, setup: ClusterSetup, has_spares: bool, is_known: Callable[[Schedule], bool] | None = None
 ) -> Iterator[QuestionResult]:
-    """Ask all questions, with three servers. Raises NoResponseError: each question would wait as long.
+    """Run all tests of the self-check on a cluster of three servers, and yield their results.
 
-    `is_known` tells whether the violation at the end of a schedule is a known finding.
+    `is_known` tells whether a failing schedule shows a known finding. If the adapter stops responding, NoResponseError
+    ends the self-check, because every further test would wait just as long.
     """
     scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
     for script, text, advice in QUESTIONS:

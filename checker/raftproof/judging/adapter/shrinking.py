@@ -26,7 +26,7 @@ MAX_WINDOW = 4
 
 
 def shrunk(schedule: Schedule, attempt: Attempt) -> Schedule:
-    """Return a schedule that no simplification improves, or the simplest so far when the limit is reached."""
+    """Simplify a failing schedule as far as possible. If the budget runs out, return the simplest version so far."""
     shrinker = ScheduleShrinker(schedule, attempt)
     with suppress(LimitReachedError):
         shrinker.run()
@@ -34,7 +34,7 @@ def shrunk(schedule: Schedule, attempt: Attempt) -> Schedule:
 
 
 class ScheduleShrinker:
-    """Keeps the simplest schedule so far as `best`."""
+    """Tries simplifications of a failing schedule, and keeps the simplest version that still fails in `best`."""
 
     def __init__(self, schedule: Schedule, attempt: Attempt) -> None:
         self.best = schedule
@@ -81,7 +81,10 @@ def complexity(schedule: Schedule) -> tuple[int, ...]:
 
 
 def suffixes(schedule: Schedule) -> Iterator[Schedule]:
-    """Begin at a later election, the last one first. Most of a long run only leads to a cluster that has a leader."""
+    """Yield versions of the schedule that start at a later election timeout, shortest first.
+
+    This often works because most of a long run only serves to elect a leader.
+    """
     events = schedule.events
     tried = 0
     for length in range(1, len(events)):
@@ -91,7 +94,10 @@ def suffixes(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
-    """Replace each tick of a run by the requests for its timer and its failed calls, and leave out idle ticks."""
+    """Convert a run that is driven by clock ticks into a shorter schedule that fires the timers directly.
+
+    Each tick is replaced by the timeouts and failed calls that it has caused. Ticks that caused neither are dropped.
+    """
     events = []
     for executed in run:
         calls = [step.failed_call for step in executed.steps if step.failed_call and executed.event.do == "tick"]
@@ -102,7 +108,10 @@ def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
 
 
 def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
-    """Leave out all events of one kind, or of one server. Few faults need the rarer kinds, so try these together."""
+    """Yield versions of the schedule that omit all events of one kind, or all events of one server.
+
+    The first versions omit all the rarer kinds at once, because few bugs need them.
+    """
     events = schedule.events
     for kept in (BASIC_EVENTS, (*BASIC_EVENTS, "crash", "restart", *(event.do for event in events[-1:]))):
         if any(event.do not in kept for event in events):
@@ -114,7 +123,7 @@ def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def without_windows(schedule: Schedule) -> Iterator[Schedule]:
-    """Leave out a few events in a row, at each position. Delta debugging tries only some positions."""
+    """Yield every version of the schedule that omits a few consecutive events. Delta debugging misses some of them."""
     events = schedule.events
     for size in range(MAX_WINDOW, 1, -1):
         for start in range(len(events) - size + 1):
@@ -150,7 +159,7 @@ def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def without_servers(schedule: Schedule, removed: Sequence[str]) -> Schedule:
-    """Return a schedule for a smaller cluster. Its servers are numbered anew."""
+    """Return the schedule for a cluster without the given servers. The remaining servers are renumbered."""
     old = schedule.setup
     kept = [server for server in old.servers if server not in removed]
     members = sum(server in old.members for server in kept)

@@ -43,7 +43,7 @@ def command_words(command: Command) -> str | list[str]:
 
 
 def require_importable(adapter: Adapter) -> None:
-    """Raise UsageError unless a worker process can get its own copy of an adapter that runs in this process."""
+    """Raise UsageError if an in-process adapter cannot be pickled and sent to worker processes."""
     # A worker has another main module, so it would not find a class that is defined in the user's script.
     if not can_pickle(adapter) or b"__main__" in pickle.dumps(adapter):
         raise UsageError(

@@ -46,12 +46,15 @@ MAX_DATA_CHARACTERS = 20
 
 
 def describe_event(event: ClusterEvent, message: Message | None) -> str:
-    """Return an event as a sentence; `message` is that of a delivery."""
+    """Describe an event as a sentence. If the event is a delivery, `message` is the delivered message."""
     return f"{event.server} {describe_input(event, message)}"
 
 
 def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: str = "") -> str:
-    """Return an event as the rest of a sentence that begins with its server. `peer_prefix` precedes other servers."""
+    """Describe an event without its subject, as in "has an election timeout".
+
+    `peer_prefix` is put before the name of any other server that the text mentions.
+    """
     member = f"{peer_prefix}{event.member}"
     text = EVENT_WORDS.get(event.do, f"receives the request {event.do}")
     if message is not None:
@@ -72,7 +75,7 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
 
 
 def describe_difference(received: Message, sent: Message) -> str:
-    """Name the first field in which a received message differs from the sent one, or return "". Ids may differ."""
+    """Describe the first difference between a received message and the sent one, ignoring ids, or return ""."""
     if type(received) is not type(sent):
         return f'its "type" is {type(received).__name__}, but was {type(sent).__name__} when it was sent'
     for field in msgspec.structs.fields(sent):
@@ -84,7 +87,7 @@ def describe_difference(received: Message, sent: Message) -> str:
 
 
 def describe_step(step: TraceStep) -> str:
-    """Return the input of a step as the rest of a sentence that begins with its server."""
+    """Describe what triggered a step, without naming its server, as in "has an election timeout"."""
     if step.failed_call and step.event != "timeout":
         ending = "time out" if step.timer else "fail"
         return f"sees its call {step.failed_call.content_text()} to server {step.failed_call.to} {ending}"
@@ -96,7 +99,7 @@ def describe_step(step: TraceStep) -> str:
 
 
 def describe_result(step: TraceStep, before: TraceState | None = None) -> str:
-    """Return the effects of a step in short. Values that are as `before` are skipped."""
+    """Summarise what a step has changed and sent. If `before` is given, unchanged values are omitted."""
     return ", ".join([*effects_of(step, before), *outputs_of(step)])
 
 

@@ -51,7 +51,7 @@ ALWAYS_SKIPPED = SkippedPart("real disk and network code, and races within a ser
 
 
 class SampledPart(NamedTuple):
-    """Counts for a part of the suite, such as a script or the probes."""
+    """How much testing one part of the suite has done, such as a script or the random runs."""
 
     name: str
     runs: int
@@ -60,11 +60,11 @@ class SampledPart(NamedTuple):
 
 
 class KitSearch(NamedTuple):
-    """Counts for the tapes (random schedules) that the adapter ran by itself, checked only by its own monitors.
+    """Statistics for the random runs (tapes) that the adapter has executed by itself, with only cheap checks.
 
-    `suspicions` counts the tapes in which the monitors noticed more than a slow liveness test. Of those, the oracle
-    `confirmed` some as violations and `dismissed` others. The `unjudged` tapes resembled a confirmed one, or
-    came after the library was rejected.
+    `suspicions` counts the runs that failed those checks. A replay with all checks has `confirmed` some of them and
+    `dismissed` others. The `unjudged` runs were not replayed, because they resembled a confirmed one or because the
+    library was already rejected.
     """
 
     tapes: int = 0
@@ -131,14 +131,14 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def met_duties(self) -> tuple[str, ...]:
-        """The duties that fell due and were never neglected. The adapter could promise them."""
+        """The duties that the library has performed every time they applied. The adapter could promise them."""
         met = {name for name, _, is_met in self.duty_counts if is_met}
         neglected = {name for name, _, is_met in self.duty_counts if not is_met}
         return tuple(name for name in DUTIES if name in met - neglected)
 
     @property
     def obsolete_files(self) -> list[Path]:
-        """The files of earlier findings whose schedules have passed, or are among the `findings` again."""
+        """The saved findings that can be deleted, because they are fixed or because this run reports them again."""
         reported = [found for finding in self.findings for found in finding.reproductions]
         schedules = {(found.saved.requirement, found.saved.schedule) for found in reported}
         return [
@@ -226,7 +226,7 @@ def counted_entries(suite: AdapterSuite) -> Iterator[CheckedEntry]:
 
 
 def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the gaps for the report's first line: what was skipped or never sent."""
+    """Yield short notes on what this run has not tested, for the first line of the report."""
     plan, can = suite.plan, suite.capabilities.can
     if set(plan.methods) != set(METHODS):
         yield f"the test was limited to {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])}"
@@ -258,9 +258,9 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
 
 
 def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the gaps that nearly every run has. The body of a report repeats them."""
+    """Yield the minor notes on what went untested, which nearly every run has."""
     if unjudged := judgement.played.unjudged:
-        yield f"{counted(unjudged, 'suspicious tape')} resembled confirmed ones, and went unjudged"
+        yield f"{counted(unjudged, 'suspicious run')} resembled confirmed ones, and went unjudged"
     if changed := [old for old in suite.earlier if not (old.fails or old.has_passed)]:
         yield f"{counted(len(changed), 'saved finding')} neither failed nor passed"
     if judgement.unseen_inputs:
@@ -274,7 +274,7 @@ def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
 def deviations_of(
     examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], new: Collection[str]
 ) -> tuple[Deviation, ...]:
-    """Return one example for each guard or duty. It is marked as allowed unless its name is among the `new` ones."""
+    """Return one example of each deviation, with its total count. Those not named in `new` are marked as allowed."""
     deviations = []
     for guard, example in sorted(examples.items()):
         kinds = [kind for kind in counts if kind.guard == guard]
@@ -328,9 +328,9 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     yield from unreplayable_findings(suite)
     yield from open_conditions_of_play(suite, judgement.played)
     # After one failure, most other questions cannot be asked.
-    for each in [each for each in judgement.questions if each.answer == "no"] or judgement.questions:
-        if each.answer in ("no", "not_asked"):
-            yield f'the adapter did not pass the self-check question "{each.question}"'
+    for result in [result for result in judgement.questions if result.answer == "no"] or judgement.questions:
+        if result.answer in ("no", "not_asked"):
+            yield f'the adapter did not pass the self-check question "{result.question}"'
     runs = sum(result.runs for result in suite.results)
     if 2 * abandoned_runs(suite) > runs and all(deviation.is_allowed for deviation in judgement.deviations):
         yield f"{abandoned_runs(suite):,} of {counted(runs, 'run')} could not be checked to the end"
@@ -364,13 +364,13 @@ def unreplayable_findings(suite: AdapterSuite) -> Iterator[str]:
 def open_conditions_of_play(suite: AdapterSuite, played: KitSearch) -> Iterator[str]:
     yield from (open_condition for result in suite.results for open_condition in result.open_conditions.values())
     if played.tapes and not played.steps:
-        yield f"the adapter played {counted(played.tapes, 'tape')} without a single step"
+        yield f"the adapter played {counted(played.tapes, 'random run')} without a single step"
 
 
 def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
-    """Yield a reason for an inconclusive verdict for each method that --only selected, but that ran no tests.
+    """Yield a message for each method that --only selected but that ran no tests. It makes the verdict inconclusive.
 
-    Without --only, the suite runs whatever the adapter supports, so a method that did not run is merely a gap.
+    Without --only, nothing is yielded, because the suite is expected to skip what the adapter does not support.
     """
     plan = suite.plan
     if set(plan.methods) == set(METHODS):

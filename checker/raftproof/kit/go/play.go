@@ -340,8 +340,8 @@ func (p *player[M]) campaign(server, attempts int) {
 	}
 }
 
-func (p *player[M]) tick(rounds int, fast set) {
-	for round := 0; round < rounds && p.hasTicks; round++ {
+func (p *player[M]) tick(ticks int, fast set) {
+	for tick := 0; tick < ticks && p.hasTicks; tick++ {
 		p.tickClocks(p.everyone, 0)
 		if slices.ContainsFunc(p.clocks.order, func(server int) bool { return !fast.has(server) }) {
 			p.tickClocks(fast, 0)

@@ -68,9 +68,9 @@ final class Dumper {
 
     private void appendText(String text) {
         out.append('"');
-        for (char each : text.toCharArray()) {
-            if (each < ' ' || each > '~' || each == '"' || each == '\\') out.append("\\u%04x".formatted((int) each));
-            else out.append(each);
+        for (char character : text.toCharArray()) {
+            if (character < ' ' || character > '~' || character == '"' || character == '\\') out.append("\\u%04x".formatted((int) character));
+            else out.append(character);
         }
         out.append('"');
     }

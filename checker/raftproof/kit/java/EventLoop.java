@@ -132,7 +132,7 @@ final class EventLoop {
     /** Runs all tasks, and the timers of the present step that would be due very soon, without moving the clock. */
     void settle() {
         record Pause(long end, Timer timer) {}
-        var due = new PriorityQueue<>(Comparator.comparingLong(Pause::end).thenComparingLong(each -> each.timer().number()));
+        var due = new PriorityQueue<>(Comparator.comparingLong(Pause::end).thenComparingLong(queued -> queued.timer().number()));
         for (long skipped = 0; ; ) {
             runTasksAndRaiseFailures();
             for (var timer : newTimers) {

@@ -10,7 +10,7 @@ import java.util.function.Predicate;
  * You connect the library's transport and report its state, but name no timer. Every thread pool that the library or the
  * adapter creates runs in one thread, on the server's simulated clock. When raftproof asks for an election timeout or a
  * heartbeat, the kit fires whichever timers are next, until the server campaigns or sends heartbeats.
- * docs/design/event-loops.md explains the rules. The kits for Python and JavaScript follow the same rules.
+ * docs/design/event-loops.md explains how. The kits for Python and JavaScript work in the same way.
  *
  * Define start, propose, state, entry and describe, and connect the transport in one of two ways, or both:
  *
@@ -151,7 +151,7 @@ abstract class EventLoopServer extends Server {
     private static final int MAX_ELECTION_TICKS = 1_000;
 
     /** A server that has not campaigned after this many of its longest election timeouts never will. */
-    private static final int PATIENCE = 4;
+    private static final int AWAITED_TIMEOUTS = 4;
 
     /** A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats. */
     private static final int MAX_TIMERS = 12;
@@ -326,7 +326,7 @@ abstract class EventLoopServer extends Server {
         long longest = timing.maxElection().toNanos();
         int[] fired = {0};
         mayIdleUntil = 0;
-        fireTimers(led ? loop.now + longest : afterCalls(PATIENCE * longest), sent -> {
+        fireTimers(led ? loop.now + longest : afterCalls(AWAITED_TIMEOUTS * longest), sent -> {
             boolean asks = sent.stream().anyMatch(message -> VOTE_REQUESTS.contains(message.get("type")));
             return asks || led != leads() || (!sent.isEmpty() && ++fired[0] == MAX_TIMERS);
         });

@@ -67,7 +67,7 @@ final class MeasuredCluster {
         if (leader == null) return;
         var phases = new Random(seed);
         var contacts = new HashMap<Object, Long>();
-        for (int round = 0; round < 2 * SERVERS.size(); round++) {
+        for (int heartbeats = 0; heartbeats < 2 * SERVERS.size(); heartbeats++) {
             long longestPause = waits.isEmpty() ? 0 : Collections.min(waits) / leader.peers().size() / 2;
             for (var name : leader.peers()) { // the wait may depend on the phase of a periodic check
                 server(name).stepsOf(() -> server(name).idle((long) (phases.nextDouble() * longestPause)));

@@ -336,7 +336,7 @@ abstract class Server {
 
     private void show(String event, Json state, List<Json> newLog, List<Json> newMachine) {
         // For the judge, a spare server knows no members until its log has a change.
-        if (!cluster.founders.contains(name) && newLog.stream().noneMatch(each -> each.containsKey("configuration"))) {
+        if (!cluster.founders.contains(name) && newLog.stream().noneMatch(logged -> logged.containsKey("configuration"))) {
             state.remove("configuration");
         }
         if (isReporting) {

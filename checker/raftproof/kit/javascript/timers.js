@@ -1,6 +1,6 @@
 // Drive an `EventLoopServer`: derive the requests "timeout", "heartbeat" and "tick" from its own timers.
 //
-// docs/design/event-loops.md explains the rules. The kits for Python and Java follow the same rules.
+// docs/design/event-loops.md explains how. The kits for Python and Java work in the same way.
 "use strict";
 
 const { isDeepStrictEqual } = require("node:util");
@@ -23,7 +23,7 @@ function ticksPerElection({ heartbeat, minElection }) {
 }
 
 /** A server that has not campaigned after this many of its longest election timeouts never will. */
-const PATIENCE = 4;
+const AWAITED_TIMEOUTS = 4;
 
 /** A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats. */
 const MAX_TIMERS = 12;
@@ -232,7 +232,7 @@ class LoopMember extends Member {
     const { maxElection } = this.#timing;
     let fired = 0;
     this.#mayIdleUntil = 0;
-    for await (const cause of this.#fireTimers(leads ? this.now + maxElection : this.#afterCalls(PATIENCE * maxElection))) {
+    for await (const cause of this.#fireTimers(leads ? this.now + maxElection : this.#afterCalls(AWAITED_TIMEOUTS * maxElection))) {
       const sends = this.server.host.sent.map(({ message }) => this.describe(message).type);
       if (sends.length > 0) fired++;
       yield cause;
@@ -305,7 +305,7 @@ class MeasuredCluster {
     if (!leader) return;
     const followers = MEASURED_SERVERS.filter((name) => name !== leader);
     const contacts = {};
-    for (let round = 0; round < 2 * MEASURED_SERVERS.length; round++) {
+    for (let heartbeats = 0; heartbeats < 2 * MEASURED_SERVERS.length; heartbeats++) {
       const longestPause = waits.length > 0 ? Math.min(...waits) / followers.length / 2 : 0;
       // The wait may depend on the phase of a periodic check.
       for (const name of followers) await this.members[name].wait(this.phases.random() * longestPause);

@@ -40,7 +40,10 @@ class Cluster:
         self.error: BaseException | None = None
 
     def __getstate__(self) -> dict[str, Any]:
-        """A worker process begins its own runs, so it needs no servers or messages, which may be unpicklable."""
+        """Pickle the cluster without its servers and messages.
+
+        They may be unpicklable, and a worker creates its own.
+        """
         of_this_run = ("_sent", "_distinct", "_dumper")
         return {name: value for name, value in vars(self).items() if name not in of_this_run} | {
             "members": {},
@@ -101,7 +104,7 @@ class Cluster:
         }
 
     def _seed(self) -> None:
-        """Let a run repeat even if the library draws from Python's global generator, as for its election timeouts."""
+        """Seed Python's global random generator, so that runs are reproducible even if the library uses it."""
         random.seed(self._begun.get("seed", 0))
 
     def _member(self, name: str, messages: Messages) -> ObservedServer:
@@ -120,7 +123,10 @@ class Cluster:
         return measure_timing(self.new_server)
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
-        """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
+        """Handle the model checker's request "run": rebuild a server from its past inputs, and give it new inputs.
+
+        Returns the steps and the state hash after each new input, stopping at the first failure.
+        """
         self._seed()
         member = self._member(request["server"], self._distinct)
         try:

@@ -43,10 +43,11 @@ class UnreadableError(TypeError):
 
 
 class Dumper:
-    """Turns objects into JSON values that are equal if the objects are. `ignored_fields` has names like "Class.field".
+    """Serialises the complete state of an object as JSON, so that states can be compared and hashed.
 
-    Sets are sorted; dicts keep their order, because a program can see it. Two references to one object look like two
-    equal objects. Of a function, its code counts, and the values that it has captured or is bound to.
+    `ignored_fields` contains names like "Class.field". Sets are sorted, but dicts keep their order because a program
+    can depend on it. Two references to one object look like two equal objects. A function is represented by its code
+    and the values that it has captured.
     """
 
     def __init__(self, ignored_fields: Collection[str] = ()) -> None:
@@ -83,7 +84,7 @@ class Dumper:
         return parts
 
     def _cached(self, value: msgspec.Struct) -> msgspec.Raw:
-        """Return an immutable record. The same few occur in most states."""
+        """Serialise an immutable record, using a cache because the same few records occur in most states."""
         if value not in self._known:
             if len(self._known) >= MAX_CACHED:
                 self._known.clear()
@@ -153,7 +154,10 @@ class Dumper:
 
 @cache
 def has_native_state(cls: type) -> bool:
-    """Return whether the instances of a class are larger than their slots explain. No flag marks all native classes."""
+    """Return whether instances of a class may hold state in C that their attributes do not show.
+
+    Python has no flag for this, so we check whether an instance is larger than its slots require.
+    """
     if issubclass(cls, msgspec.Struct):
         return False
     pointers = len(slots_of(cast(Any, cls))) + (cls.__dictoffset__ > 0) + (cls.__weakrefoffset__ > 0)
@@ -162,13 +166,13 @@ def has_native_state(cls: type) -> bool:
 
 @cache
 def slots_of(cls: type) -> list[str]:
-    members = (each for base in cls.__mro__ if "__slots__" in vars(base) for each in vars(base).values())
+    members = (member for base in cls.__mro__ if "__slots__" in vars(base) for member in vars(base).values())
     names = (member.__name__ for member in members if isinstance(member, MemberDescriptorType))
     return [name for name in names if not name.endswith("__")]  # msgspec keeps a cached hash in such a slot
 
 
 def fields_of(value: Any) -> dict[str, Any]:
-    """Return the attributes of an object, also those in slots, without those that repeat a default of its class."""
+    """Return an object's attributes, including its slots. Attributes that equal their class default are omitted."""
     fields = {name: getattr(value, name) for name in slots_of(cast(Any, type(value))) if hasattr(value, name)}
     attributes = sorted(vars(value).items()) if type(value).__dictoffset__ else []  # their order is no state
     return fields | {name: field for name, field in attributes if not is_default(type(value), name, field)}
@@ -184,7 +188,7 @@ def hash_of(text: bytes) -> str:
 
 
 def differing_fields(one: Any, other: Any, name: str) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the name of each innermost field that differs, and its two values. `name` is that of the whole."""
+    """Compare two dumps, and yield each differing field's name and its two values. `name` labels the top level."""
     if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
         for field in one:
             yield from differing_fields(one[field], other[field], field)

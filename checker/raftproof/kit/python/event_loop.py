@@ -39,10 +39,10 @@ class UnreachableError(CallError, ConnectionError):
 
 
 class RemoteCall(NamedTuple):
-    """The message that begins a call. The `reply` is the caller's future, which ends at the latest at the deadline.
+    """The request message of a remote call. The caller awaits the future `reply`, at most until `deadline`.
 
-    The caller removes the error of a failed call from `failures`. The future must not store the error: the kit keeps
-    all messages, so the traceback would keep the library's tasks alive, and hide their unread exceptions.
+    If the call fails, the error is handed over in `failures` rather than in the future. The kit keeps all messages, so
+    a stored traceback would keep the library's tasks alive, and their unhandled exceptions would go unnoticed.
     """
 
     peer: str

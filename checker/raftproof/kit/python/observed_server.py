@@ -60,7 +60,7 @@ FAILURES = (Exception, SystemExit, CancelledError)
 
 
 class Messages:
-    """Sent messages and their descriptions, by id. With a dumper, equal messages have the same id."""
+    """Stores all sent messages and their descriptions by id. If a `dumper` is given, equal messages share an id."""
 
     def __init__(self, dumper: Dumper | None = None) -> None:
         self.sent: list[Sent] = []
@@ -81,7 +81,7 @@ class Messages:
 
 
 class ObservedServer:
-    """A server, and what raftproof knows of it."""
+    """Wraps a server in order to execute requests on it, and to report the resulting changes as steps."""
 
     def __init__(self, server: Server, messages: Messages, has_pending_writes: bool = False) -> None:
         self.server = server
@@ -107,7 +107,7 @@ class ObservedServer:
 
     @property
     def lacking(self) -> Mapping[str, str]:
-        """The capabilities that the kit would have added by itself, each with the reason why it has not."""
+        """The capabilities that the kit normally provides but cannot for this server, each with the reason."""
         return {}
 
     @property
@@ -146,7 +146,7 @@ class ObservedServer:
         getattr(self.server, method)(*arguments)
 
     def _require_methods(self) -> None:
-        """Raise UsageError if the server has a name that the kit would call, but that is not a suitable method."""
+        """Raise UsageError if a method that the kit calls is hidden by an attribute, or is wrongly declared async."""
         for name in CALLED_METHODS:
             found, owner = getattr(self.server, name, len), type(self.server).__name__
             if not callable(found):
@@ -179,7 +179,7 @@ class ObservedServer:
         self._call("failed", writes)
 
     def _complete_at_once(self) -> None:
-        """In a run without pending writes, each is part of the step that has begun it."""
+        """Complete the server's disk writes immediately, unless this run simulates asynchronous writes."""
         while self.server.host.writes and not self._has_pending_writes and self.server.host.may_write():
             self._complete()
 
@@ -190,7 +190,7 @@ class ObservedServer:
                 self.take({"do": "crash"})
 
     def look(self) -> None:
-        """Take the present state of the server as known."""
+        """Remember the server's current state, so that the next step reports only what has changed since."""
         self._state = self.server.state()
         self._log = list(self.server.log())
         self._applied = list(self.server.applied()) if hasattr(self.server, "applied") else []
@@ -208,7 +208,7 @@ class ObservedServer:
         return steps
 
     def repeat(self, request: Mapping[str, Any]) -> None:
-        """Execute a request with the same inputs to the library as `steps`, but report nothing."""
+        """Execute a request exactly as `steps` does, but without reporting its effects."""
         self.take(request)
         if self._is_unseen():
             self._read_disk()
@@ -266,7 +266,10 @@ class ObservedServer:
         return None if self._disk == before else {**now, "log": change_of(before["log"], self._disk["log"])}
 
     def _unseen_step(self, request: Mapping[str, Any]) -> list[Json]:
-        """The server has lost a write before it sent anything. So only the earlier writes of the step count."""
+        """Report a step during which the server crashed, losing a write before it had sent any message.
+
+        No other server has seen the step, so only what has reached the disk is reported.
+        """
         before = self._state
         log = self._log
         whole = self._whole_step(request)

@@ -117,7 +117,7 @@ class Host:
 
 @dataclass
 class ObservedVote:
-    """The last vote that a server has sent or given to itself, for a library that hides or reuses its own variable.
+    """Tracks a server's vote, for a library whose own record of the vote is inaccessible or unreliable.
 
     Call `record` for each such vote, and report `in_term` as the vote in `Server.state`. Keep the object across
     crashes.

@@ -1,4 +1,4 @@
-"""An asyncio event loop on which time passes only on request, one timer at a time, and the clocks that follow it."""
+"""A simulated asyncio event loop, on which time passes only on request, and replacements for Python's clocks."""
 
 import asyncio
 import ctypes
@@ -29,7 +29,7 @@ ROUNDING_S = 1e-9
 EPOCH_S = 1_700_000_000
 """The clocks start here, because libraries use 0 for "long ago"."""
 
-UNWINDING_ROUNDS = 10
+UNWINDING_PASSES = 10
 """The clean-up of a cancelled task may wait again."""
 
 
@@ -91,7 +91,10 @@ class SteppedLoop(asyncio.BaseEventLoop):
             raise RuntimeError("a task spins without waiting for a timer or a message")
 
     def take_errors(self, server: object, fatal: tuple[type[BaseException], ...] = ()) -> list[BaseException]:
-        """Return the exceptions that asyncio would have logged since the last call, and unread ones that are fatal."""
+        """Return the library's unhandled exceptions since the last call.
+
+        These are the exceptions that asyncio would have logged, plus any unretrieved exception of a type in `fatal`.
+        """
         self._errors += self._unread.take_instances(fatal)
         for context in self._unread.take_lost(server):
             with self.running():
@@ -100,7 +103,10 @@ class SteppedLoop(asyncio.BaseEventLoop):
         return errors
 
     def start_input(self, work: Coroutine[Any, Any, Any]) -> None:
-        """Run a coroutine of the adapter. The kit is its caller, so no handler of the library gets its exception."""
+        """Start a coroutine of the adapter as a task.
+
+        Its exception goes to the kit, bypassing the library's handler.
+        """
         self.create_task(work).add_done_callback(self._end_input)
 
     def _end_input(self, task: asyncio.Task[Any]) -> None:
@@ -108,7 +114,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
             self._errors.append(error)
 
     def last_deadline(self, until: float) -> float:
-        """Return the deadline of the last timer that is due by a time, but at least the present time."""
+        """Return the deadline of the last timer that is due by `until`, or the current time if that is later."""
         due = (timer for timer in self._timers if timer.deadline <= until + ROUNDING_S)
         return max([self.now, *(timer.deadline for timer in due if not timer.handle.cancelled())])
 
@@ -134,13 +140,13 @@ class SteppedLoop(asyncio.BaseEventLoop):
             timer.handle.cancel()  # a timer that ends early is still in the heap
 
     def begin_step(self) -> None:
-        """Note that the timers which are already set do not belong to the next step."""
+        """Start a new step, so that `skip_brief_pauses` ignores the timers that were set before."""
         self._new_timers.clear()
 
     def skip_brief_pauses(self) -> None:
-        """Fire the timers of the present step that would be due within `BRIEF_PAUSE_S`, without moving the clock.
+        """End the very short sleeps that began in this step, so that the work after them belongs to the same step.
 
-        Moving it would let a busy server's clock run faster than the others.
+        The clock does not advance, because a busy server's clock would otherwise run faster than the others.
         """
         due: list[tuple[float, Timer]] = []
         skipped = 0.0
@@ -157,7 +163,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     def unwind(self) -> None:
         """End all tasks. Otherwise the garbage collector would run their clean-up during a later run."""
-        for _ in range(UNWINDING_ROUNDS):
+        for _ in range(UNWINDING_PASSES):
             if self._tasks:
                 with self.running():
                     for task in list(self._tasks):
@@ -246,7 +252,7 @@ def simulated_clock(real: Callable[[], Any], is_nanoseconds: bool) -> Callable[[
 
 @cache
 def replace_clocks() -> None:
-    """Let the modules `time` and `datetime` show a server's own time to its code. All other code sees the real time."""
+    """Patch `time` and `datetime`, so that code in a server sees simulated time. Other code sees the real time."""
     names = [name + unit for name in ("time", "monotonic", "perf_counter") for unit in ("", "_ns")]
     clocks = {id(getattr(time, name)): simulated_clock(getattr(time, name), name.endswith("_ns")) for name in names}
     for module in list(sys.modules.values()):  # the library may have run `from time import monotonic`

@@ -1,6 +1,6 @@
-"""Drive a server on an event loop: derive the requests "timeout", "heartbeat" and "tick" from its own timers.
+"""Execute the requests "timeout", "heartbeat" and "tick" on an asyncio server, by firing its own timers.
 
-docs/design/event-loops.md explains the rules. The kits for JavaScript and Java follow the same rules.
+docs/design/event-loops.md explains how. The kits for JavaScript and Java work in the same way.
 """
 
 import math
@@ -32,7 +32,7 @@ MIN_TICKS_PER_ELECTION = 6
 MAX_TICKS_PER_ELECTION = 40
 MAX_ELECTION_TICKS = 1_000
 
-PATIENCE = 4
+AWAITED_TIMEOUTS = 4
 """A server that has not campaigned after this many of its longest election timeouts never will."""
 
 MAX_TIMERS = 12
@@ -50,7 +50,7 @@ MAX_RETRY_FACTOR = 3
 
 
 class ObservedLoopServer(ObservedServer):
-    """Gives a server its inputs on its event loop. Each timer with a visible effect and each failed call is a step."""
+    """Executes requests on a server's event loop. Each failed call or timer with a visible effect becomes a step."""
 
     server: EventLoopServer
 
@@ -122,7 +122,7 @@ class ObservedLoopServer(ObservedServer):
         return self._report_each({}, self._fire_timers(self.server.loop.now + seconds))
 
     def _report_each(self, request: Mapping[str, Any], causes: Iterator[Json]) -> list[Json]:
-        """Report a step after each cause, which has the step's field "timer" or "failed_call"."""
+        """Report one step for each timer that fires or call that fails, and say which it was."""
         host = self.server.host
         host.prepare(request)
         steps: list[Json] = []
@@ -218,14 +218,17 @@ class ObservedLoopServer(ObservedServer):
                 applied = len(self._applied)
 
     def _after_calls(self, seconds: float) -> float:
-        """Return the time that is some seconds after the end of all waiting calls, for which a timer may wait."""
+        """Return the time `seconds` after all open remote calls have timed out. A library may set a timer only then."""
         return max([self.server.loop.now, *(call.deadline for call in self.server.waiting_calls)]) + seconds
 
     def _until_timeout(self) -> Iterator[Json]:
-        """Let time pass until the server asks for votes, or wins or loses its office. A leader waits one timeout."""
+        """Simulate an election timeout: fire timers until the server asks for votes, becomes leader or steps down.
+
+        On a leader, at most one election timeout passes.
+        """
         leads = self._leads()
         longest = self._timing.max_election
-        until = self.server.loop.now + longest if leads else self._after_calls(PATIENCE * longest)
+        until = self.server.loop.now + longest if leads else self._after_calls(AWAITED_TIMEOUTS * longest)
         self._may_idle_until = 0.0
         fired = 0
         for cause in self._fire_timers(until):
@@ -236,7 +239,10 @@ class ObservedLoopServer(ObservedServer):
                 return
 
     def _until_heartbeat(self) -> Iterator[Json]:
-        """Let a leader's time pass until it sends something. Any other server only waits while it cannot time out."""
+        """Simulate a heartbeat interval: fire a leader's timers until it sends a message.
+
+        On any other server, time advances only as far as is possible without starting an election.
+        """
         loop, heartbeat = self.server.loop, self._timing.heartbeat
         if not self._leads():
             yield from self._fire_timers(min(loop.now + heartbeat, self._may_idle_until))
@@ -261,6 +267,7 @@ class ObservedLoopServer(ObservedServer):
             message = step.get("message", {})
             is_refused = any(sent.get("success") is False for sent in step["sends"])
             if message.get("type") in FROM_LEADER and message.get("term") == step["state"]["term"] and not is_refused:
+                # Use only half of the timeout as a margin, because it may be an estimate.
                 self._may_idle_until = self.server.loop.now + self._timing.min_election / 2
 
 
@@ -317,7 +324,11 @@ class MeasuredCluster:
         return None
 
     def measure(self, gaps: list[float], waits: list[float], retries: list[float], phases: random.Random) -> None:
-        """Add the gaps between heartbeats, and how long followers wait for their first and their second campaign."""
+        """Elect a leader, and measure the library's timers.
+
+        The intervals between heartbeats are appended to `gaps`. The time until a follower campaigns is appended to
+        `waits`, and the time until it campaigns again to `retries`.
+        """
         leader = self.elect()
         if leader is None:
             return
@@ -338,7 +349,10 @@ class MeasuredCluster:
 
 
 def measure_timing(new_server: Callable[[Host], Server]) -> LibraryTiming:
-    """Watch the timers of a few clusters. If they fail, return UNMEASURED: the judge will report the failure."""
+    """Estimate the library's heartbeat interval and election timeouts by running a few clusters.
+
+    Returns UNMEASURED if the clusters do not work. The judge will then find and report that failure itself.
+    """
     gaps: list[float] = []
     waits: list[float] = []
     retries: list[float] = []

@@ -1,4 +1,4 @@
-"""Find out deterministically when nothing can read the exception of a future any more.
+"""Detect, at a reproducible moment, that the library will never retrieve the exception of a failed future.
 
 asyncio logs such an exception when the future is destroyed. If the future is part of a reference cycle, that moment
 depends on the garbage collector, so the same schedule could fail in a different step each time.
@@ -15,7 +15,7 @@ ErrorContext = dict[str, Any]
 
 
 class UnreadExceptions:
-    """Keeps the failed futures of a loop alive, except during `take_lost`, so that they are destroyed only there."""
+    """Keeps failed futures alive, so that they can be garbage-collected only at a known point, in `take_lost`."""
 
     _is_collector_running: ClassVar[bool] = False
 
@@ -35,7 +35,7 @@ class UnreadExceptions:
             self._futures.append(ended)
 
     def note_destruction(self, context: ErrorContext) -> None:
-        """Take the report that a future makes as it is destroyed."""
+        """Record the "exception was never retrieved" report that asyncio makes when it destroys a failed future."""
         if id(context["future"]) in self._released:
             self._released[id(context["future"])] = context
         elif not self._is_collector_running:
@@ -43,12 +43,15 @@ class UnreadExceptions:
             self._lost.append(context)
 
     def take_instances(self, types: tuple[type[BaseException], ...]) -> list[BaseException]:
-        """Read the exceptions of some types, even if the library still holds their futures."""
+        """Retrieve and return all unread exceptions of the given types, even if the library might still read them."""
         matching = [future for future in self._futures if is_unread(future) and isinstance(future._exception, types)]
         return [error for future in matching if (error := future.exception())]
 
     def take_lost(self, owner: object) -> list[ErrorContext]:
-        """Return the reports of the failed futures that have become garbage. `owner` probably refers to the others."""
+        """Return asyncio's reports for the failed futures to which the library no longer has a reference.
+
+        If all remaining futures can be reached from `owner`, a slow garbage collection is skipped.
+        """
         if self._futures:
             references = [weakref.ref(future) for future in self._futures if is_unread(future)]
             self._released = {id(reference()): None for reference in references}
@@ -69,7 +72,7 @@ def is_unread(future: asyncio.Future[Any]) -> bool:
 
 
 def refers_to_all(root: object, wanted_ids: set[int]) -> bool:
-    """Return whether some objects can be reached from the root, without a detour through a class or a module."""
+    """Return whether all objects in `wanted_ids` are reachable from `root`, ignoring classes and modules."""
     seen: set[int] = set()
     level = [root]
     while level and not wanted_ids <= seen:

@@ -1,11 +1,17 @@
-"""Liveness: after the last fault, a connected majority must elect a leader, commit, and bring its members up to date.
+"""Check that a connected majority elects a leader, commits and catches up once the faults have ended.
 
-A *liveness test* begins in any state. All messages in flight are lost, some servers stay down, and the others restart.
-From then on the schedule is fair. A liveness test that does not reach its goals in far more rounds than a correct
-library needs is a liveness violation, called a *stall* in the code.
+A *liveness test* can begin in any state. All messages in flight are lost, some servers stay down, and the other crashed
+servers restart. From then on, every message between live servers arrives. If the cluster makes too little progress in
+far more time than a correct library needs, that is a liveness violation, which we call a *stall*.
 
-`quorums` decides who must recover, `goals` defines what they must achieve, and `stability` which leader must stay in
-office. `fairness` delivers the messages and lets time pass, `neglects` suggests a cause, and `run` combines them.
+Read `stall_detection` first: it runs the test.
+
+- `quorums` decides which servers must make progress, and `goals` defines what they must achieve.
+- `fair_schedule` delivers the messages and lets time pass.
+- `leader_stability` decides whether a leader has lost its office without a reason.
+- `obstacles` and `neglected_duties` explain a stall.
+
+The suite first runs short tests. `raftproof.judging.adapter.suite.stall_confirmation` repeats those that fail.
 """
 
 from raftproof.judging.adapter.liveness.fair_schedule import NEEDED_REQUESTS

@@ -1,4 +1,4 @@
-"""The fair schedule of a liveness test.
+"""Run a cluster without any further faults, as a liveness test requires.
 
 The schedule consists of rounds. In each round, all messages between live servers arrive in order, all their writes
 complete, their state machines catch up, and the same time passes on all their clocks.
@@ -28,10 +28,13 @@ from raftproof.oracle import steps as msg
 NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
 
 MAX_IGNORED_MESSAGES = 6
-"""A server that was once removed counts as shut down after it has ignored this many messages in a row."""
+"""If a server that was once removed ignores this many messages in a row, we assume that it has shut down."""
 
 BACKLOG_HOPS = 4
-"""A message that has waited for a disk may cause this many deliveries: its own, a response, and one more exchange."""
+"""The number of deliveries allowed for each message that a slow disk has held back.
+
+That is enough for the message itself, its response, and one more request and response.
+"""
 
 
 class FairSchedule(ABC):
@@ -59,7 +62,7 @@ class FairSchedule(ABC):
 
     @abstractmethod
     def run_round(self) -> None:
-        """Let one heartbeat interval pass or, without a leader, up to an election timeout."""
+        """Let one heartbeat interval pass. If there is no leader, up to a whole election timeout may pass."""
 
     def end_faults(self) -> None:
         cluster = self.cluster
@@ -74,7 +77,7 @@ class FairSchedule(ABC):
             cluster.execute_at("restart", server)
 
     def is_progress_required(self) -> bool:
-        """Update `live`, and return whether Raft promises that these servers recover."""
+        """Return whether Raft guarantees progress with the servers that are up. Also updates `live`."""
         cluster = self.cluster
         gone = {*self.down, *cluster.crashed, *removed_servers(cluster)}
         # Some libraries stop for good when they apply their own removal, even if a later entry adds them again.
@@ -123,7 +126,7 @@ class FairSchedule(ABC):
 
 
 class RunningTimers(FairSchedule):
-    """Sends ticks to all servers alike, so that the library's own timers expire."""
+    """A fair schedule that advances all clocks at the same speed, so that the library's own timers expire."""
 
     needed_requests = ("tick", "propose")
 
@@ -146,7 +149,7 @@ class RunningTimers(FairSchedule):
 
 
 class FiredTimers(FairSchedule):
-    """Gives each live server one "heartbeat" per round, and keeps the election timers on the library's behalf.
+    """A fair schedule in which the judge simulates the timers, and tells each server when one of them expires.
 
     As in Figure 2, the messages of its leader reset a follower's timer. The library's real timeout is unknown, so a
     server's timeout doubles whenever it expires, and a slow leader eventually gets enough time. Without a leader, the
@@ -160,7 +163,10 @@ class FiredTimers(FairSchedule):
         self._turns = self._election_turns()
         self._elapsed: Counter[str] = Counter()
         self._heard: dict[str, set[str]] = defaultdict(set)
-        """For each server, the leaders (or, for a leader, the followers) heard since its timer last expired."""
+        """For each server, the peers that it has heard from since its election timer last expired.
+
+        A follower counts only leaders, whereas a leader counts its followers.
+        """
 
     def run_round(self) -> None:
         self.deliver_all()
@@ -192,7 +198,10 @@ class FiredTimers(FairSchedule):
             yield self.live
 
     def _expire(self, server: str) -> None:
-        """Let a server's election timer expire. A working leader needs that only to give up a transfer."""
+        """Simulate the expiry of a server's election timer.
+
+        A leader that is still working normally gets the timeout only if it may need to abort a leadership transfer.
+        """
         cluster = self.cluster
         state = cluster.states[server]
         is_working_leader = state.role == "leader" and (
@@ -237,8 +246,8 @@ def fair_schedule(cluster: AdapterCluster, down: tuple[str, ...]) -> FairSchedul
 
 
 def tells_hearing(cluster: AdapterCluster) -> bool:
-    """Return whether a liveness test sets `hears_leader` when it delivers a vote request.
+    """Return whether the judge tells the receiver of a vote request if it has recently heard from a leader.
 
-    That field tells the receiver whether it has recently heard from a leader.
+    The judge does so in the request's field `hears_leader`, if the run uses PreVote and the adapter supports it.
     """
     return cluster.setup.options.pre_vote and "hears_leader" in cluster.can

@@ -1,4 +1,4 @@
-"""The goals of a liveness test, and the client requests that test them."""
+"""Define what a cluster must achieve in a liveness test, and send the client requests that check it."""
 
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
@@ -9,7 +9,7 @@ from raftproof.judging.adapter.liveness.quorums import last_position, members_of
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 
 GOALS_OF_A_LEADER: tuple[Goal, ...] = ("stability", "change", "transfer")
-"""These goals take long, and are tested only in some liveness tests, after all the others have been reached."""
+"""The goals that are slow to check. Only some liveness tests check them, after all other goals are reached."""
 
 PROBLEMS: dict[Goal, str] = {
     "election": "no leader is elected",
@@ -32,14 +32,14 @@ class UnmetGoal(NamedTuple):
 
 
 class PendingWrite(NamedTuple):
-    """The write that tests a liveness test: the term of the leader that received it, and its expected log index."""
+    """The write that a liveness test waits for, identified by its term and its expected log index."""
 
     term: int
     at: int
 
 
 class LivenessGoals:
-    """Acts as the client of a recovering cluster. `writes` counts the leaders that were asked for a write."""
+    """Checks a cluster's progress by acting as its client. `writes` counts the leaders that were sent a write."""
 
     def __init__(self, schedule: FairSchedule) -> None:
         self.writes = 0
@@ -51,13 +51,13 @@ class LivenessGoals:
         self._tests_reads = "read" in self._cluster.can
 
     def write_instead_of_reading(self) -> None:
-        """Give up the reads, and begin again with the goals of replication and a new write."""
+        """Stop waiting for reads, and check instead whether the cluster can replicate another write."""
         self._write = None
         self._tests_reads = False
         self.writes = 0
 
     def request_next(self) -> UnmetGoal | None:
-        """Send the client requests that the first unmet goal needs, and return that goal, or None if all are met."""
+        """Return the first goal that is not met yet, or None. Also send any client request that this goal needs."""
         cluster = self._cluster
         leader = next(iter(self._schedule.leaders()), None)
         if leader is None:
@@ -104,17 +104,21 @@ class LivenessGoals:
         states = cluster.states
         term = states[leader].term
         stages: list[tuple[Goal, list[str]]] = [
-            ("catch-up", [each for each in members if last_position(cluster.logs[each][:index]) != (term, index)]),
+            (
+                "catch-up",
+                [member for member in members if last_position(cluster.logs[member][:index]) != (term, index)],
+            ),
             ("commit", [leader] if states[leader].commit < index else []),
-            ("catch-up", [each for each in members if states[each].commit < index]),
-            ("apply", [each for each in members if "applied" in cluster.can and cluster.applied[each] < index]),
+            ("catch-up", [member for member in members if states[member].commit < index]),
+            ("apply", [member for member in members if "applied" in cluster.can and cluster.applied[member] < index]),
         ]
         return next((UnmetGoal(goal, behind[0]) for goal, behind in stages if behind), None)
 
     def _request_reads(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
-        """Request reads at the leader and at one other member, and return an unmet goal if a read is not answered.
+        """Check that the cluster serves reads. Return an unmet goal if a read is still unanswered.
 
-        The other member may refuse the read, but once it has asked the leader, it must answer.
+        One read goes to the leader, and one to another member. That member may refuse its read, but if it forwards the
+        read to the leader, it must answer.
         """
         cluster = self._cluster
         if self._readers is None:
@@ -139,12 +143,13 @@ class LivenessGoals:
 
 
 def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
-    """Return the fields of a final request to a recovered leader, to test a feature that the goals do not exercise.
+    """Choose a membership change or a leadership transfer as the last request of a liveness test.
 
-    Earlier membership changes may have left the leader blocked, so if the run has requested any, the final request is a
-    harmless change. Otherwise, if followers ignore candidates while they hear a leader, the request is a leadership
-    transfer, because such followers might wrongly ignore the successor too. Returns None if neither request is
-    suitable.
+    If the run has requested membership changes, they may have left the leader unable to accept another, so we choose a
+    harmless change. Otherwise we choose a transfer, provided that followers ignore candidates while they hear from a
+    leader: such followers might wrongly ignore the successor too.
+
+    Returns the fields of the request, or None if neither request is suitable.
     """
     cluster = schedule.cluster
     configuration = cluster.configurations(cluster.logs[leader])[-1]

@@ -1,8 +1,8 @@
-"""Leader Stability: a leader's term lasts while all clocks run at the same speed and all messages arrive.
+"""Check Leader Stability: a leader stays in office while all clocks run at the same speed and all messages arrive.
 
-A new election hides almost any bug in a leader, at the price of an outage. But the faults before a liveness test may
-also cost a correct leader its office, for example because a timer was about to expire. So only a term without faults
-counts.
+A new election hides almost any bug in a leader, at the price of an outage. However, even a correct leader may be
+deposed by the after-effects of a fault, such as a timer that was about to expire. We therefore check only terms in
+which no fault has occurred.
 """
 
 from collections.abc import Collection
@@ -29,7 +29,10 @@ class Tenure(NamedTuple):
 
 
 def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
-    """Return the established leader if all its live members have an entry of its term, and no outsider may campaign."""
+    """Return the current leader and its term if no live server has a reason to challenge it, or else None.
+
+    Every live member must have an entry of the leader's term, and no other live server may consider itself a voter.
+    """
     cluster, leader = schedule.cluster, schedule.established_leader()
     if leader is None:
         return None
@@ -46,7 +49,11 @@ def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
 
 
 def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str], test_start: int) -> int | None:
-    """Return the position after the event that ended a tenure, or None if a fault or a handover may explain the end."""
+    """Check whether a leader has lost its office without a good reason.
+
+    If so, return the position just after the event that deposed it. Return None if a fault, a leadership transfer or
+    the leader's own removal may explain the loss.
+    """
     leader, term = tenure
     in_office = [
         position

@@ -43,16 +43,17 @@ NEEDED_DUTIES: Mapping[Goal, Sequence[Duty]] = {
     "change": (requests.accept_a_change,),
     "transfer": (transfers.take_over, transfers.vote_for_a_successor),
 }
-"""For each goal, the duties whose neglect can keep a cluster from reaching it, the most specific first."""
+"""For each goal, the duties that servers must perform to reach it. The most specific duties come first."""
 
 LIVENESS_DUTIES = {duty for duties in NEEDED_DUTIES.values() for duty in duties}
 
 
 def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], events: range) -> Neglect | None:
-    """Return the neglect among some `events` that best explains a missed goal, or None.
+    """Return the neglected duty that best explains why a goal was missed, or None.
 
-    The neglect must involve only live servers, including the server that missed the goal. A promised duty is preferred,
-    because the library may neglect the others by design.
+    Only the events at the positions in `events` are considered. All servers involved must be live, and one of them must
+    be the server that missed the goal. Duties that the adapter promises are preferred, because the library may skip the
+    others by design.
     """
     duties = NEEDED_DUTIES.get(unmet.goal, ())
 

@@ -1,7 +1,8 @@
-"""Say what keeps a stalled cluster from its goal, so that two bugs with the same symptom can be told apart.
+"""Explain why a stalled cluster is stuck, so that two bugs with the same symptom can be told apart.
 
-An obstacle describes the state in which the cluster is stuck, and not the way there. It names no server and no timer,
-so one bug has the same obstacle in short and long runs, with and without ticks. Baselines store these sentences.
+The explanation is a short sentence, called the *obstacle*, such as "a learner refuses the leader's snapshot". It
+describes only the final state, and names no particular server or timer, so a bug has the same obstacle in every run.
+Baselines store these sentences, so do not reword them.
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,7 +26,7 @@ class StalledCluster:
         self._leader = next((server for server in cluster.running_leaders() if server in live), "")
 
     def find_obstacle(self, unmet: UnmetGoal) -> str:
-        """Return a sentence, or "" if the unmet goal already says all that is known."""
+        """Return a sentence that explains why the goal was missed, or "" if we know no explanation."""
         match unmet.goal:
             case "election":
                 return self._obstacle_to_election()
@@ -61,7 +62,7 @@ class StalledCluster:
         return missing[0] if missing else "a candidate gets its votes, but does not lead"
 
     def _missing_vote(self, candidate: str, voter: str) -> str:
-        """Return how a voter has treated the last request of a candidate, or "" if it has granted its vote."""
+        """Explain why the candidate did not get this voter's vote. Returns "" if the vote was granted."""
         requests = self._deliveries(candidate, voter, VOTE_REQUESTS)
         if not requests:
             return "a candidate does not ask a voter"
@@ -95,14 +96,14 @@ class StalledCluster:
         return cluster.states[server].configuration or cluster.configurations(cluster.logs[server])[-1]
 
     def _noun(self, server: str) -> str:
-        """Return what a server is according to its own configuration."""
+        """Describe a server's membership according to its own configuration, such as "a voter" or "a learner"."""
         members = self._members(server)
         if members.is_voter(server):
             return "a voter" if server in members.voters else "an outgoing voter"
         return "a learner" if server in members_of(members) else "a non-member"
 
     def _supporters(self, candidate: str) -> list[str]:
-        """Return the live voters of a candidate whose logs allow them to vote for it."""
+        """Return the live voters that could vote for the candidate, because its log is at least as up to date."""
         logs = self._cluster.logs
         voters = filter(self._members(candidate).is_voter, self._live)
         return [voter for voter in voters if last_position(logs[voter]) <= last_position(logs[candidate])]
@@ -128,7 +129,10 @@ class StalledCluster:
         return executed.message.term - isinstance(executed.message, msg.PreVote) < executed.before.term
 
     def _reaction(self, delivery: int, response_types: tuple[type, ...]) -> str:
-        """Return "ignores", "refuses" or "accepts". The response may come in a later step, after a write."""
+        """Return whether the receiver of a delivered message "ignores", "refuses" or "accepts" it.
+
+        Later steps are searched too, because the response may have waited for a disk write.
+        """
         event = self._events[delivery].event
         for response in self._messages_from(event.server, self._events[delivery:]):
             if response.to == event.sender and isinstance(response, response_types):

@@ -10,7 +10,7 @@ from raftproof.oracle import steps as msg
 def removed_servers(cluster: AdapterCluster) -> set[str]:
     """Return the servers whose removal is committed. An operator shuts them down, so they count as down."""
     *earlier, now = cluster.configurations(cluster.committed_log)
-    return {server for each in earlier for server in members_of(each)} - members_of(now)
+    return {server for configuration in earlier for server in members_of(configuration)} - members_of(now)
 
 
 def once_removed_servers(cluster: AdapterCluster) -> set[str]:
@@ -35,13 +35,15 @@ def configurations_in_use(cluster: AdapterCluster, server: str) -> set[msg.Trace
 
 
 def required_quorums(cluster: AdapterCluster, live: Collection[str]) -> set[msg.TraceConfiguration]:
-    """Return the configurations in which the `live` servers must form a quorum for Raft to guarantee liveness test."""
+    """Return all configurations that may still be in use. Raft guarantees progress only with a quorum of each."""
     committed = cluster.configurations(cluster.committed_log)[-1]
     if not cluster.setup.spares and not any(entry.configuration for log in cluster.logs.values() for entry in log):
         return {committed}
     used = {server: configurations_in_use(cluster, server) for server in live}
-    members = {member for each in (committed, *set().union(*used.values())) for member in members_of(each)}
-    return {committed}.union(*(each for server, each in used.items() if server in members))
+    members = {
+        member for configuration in (committed, *set().union(*used.values())) for member in members_of(configuration)
+    }
+    return {committed}.union(*(configurations for server, configurations in used.items() if server in members))
 
 
 def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
@@ -49,7 +51,7 @@ def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
 
 
 def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:
-    """Yield each set of servers that must recover even if all other servers stay down, smallest first.
+    """Yield each set of servers that must be able to make progress without the others, smallest first.
 
     Sets for which `fits` returns False are skipped.
     """
@@ -60,11 +62,11 @@ def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = 
 
 
 def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
-    """Return a set of servers that must recover, although none of them can win an election in the usual way.
+    """Find a set of servers that must make progress, but in which nobody can win an ordinary election.
 
-    In its own latest configuration, each of these servers either is not a voter or cannot get a quorum of votes. Such a
-    set exists only during membership changes, and the library needs a special rule to recover from this rare case.
-    Returns None if there is no such set.
+    This is a rare and hard case for a library, and arises only during membership changes. Judging by its own latest
+    configuration, each of the servers either is not a voter or cannot get a quorum of votes. Returns None if there is
+    no such set.
     """
     latest = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
     positions = {server: last_position(log) for server, log in cluster.logs.items()}
@@ -84,7 +86,10 @@ def lasting_voters(cluster: AdapterCluster, leader: str) -> frozenset[str]:
 
 
 def is_established(cluster: AdapterCluster, server: str, live: Collection[str]) -> bool:
-    """Return whether a server is a leader that is not being removed or demoted, and no live server has a newer term."""
+    """Return whether a server is a leader that has no reason to step down.
+
+    It must not be in the process of being removed or demoted, and no live server may have a newer term.
+    """
     state = cluster.states[server]
     is_newest = state.role == "leader" and all(cluster.states[other].term <= state.term for other in live)
     return is_newest and server in lasting_voters(cluster, server)

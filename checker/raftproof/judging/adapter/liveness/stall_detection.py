@@ -1,4 +1,4 @@
-"""Run a liveness test, and describe it if it fails."""
+"""Run a liveness test, and describe the stall if the cluster fails it."""
 
 from collections.abc import Hashable, Mapping, Sequence
 from itertools import pairwise
@@ -21,7 +21,9 @@ from raftspec import properties
 
 FULL_PATIENCE = 8
 """The default *patience*: the factor by which a liveness test multiplies its limits on rounds and messages.
-The search and the shrinking use a patience of 1, and then confirm their results with the full patience."""
+
+To save time, searching and shrinking use a factor of 1. Their results are then confirmed with this factor.
+"""
 
 LEADER_TEST_CHANCE = 0.2
 """The share of liveness tests that also check the goals in GOALS_OF_A_LEADER, which are slow to check."""
@@ -32,7 +34,7 @@ ROUNDS_PER_SERVER = 4
 because a leader may search for a conflict one entry at a time."""
 
 MIN_UNCHANGED_ROUNDS = 3
-"""With a patience of 1, a liveness test also ends after an election timeout and this many rounds without a change."""
+"""A short liveness test gives up if nothing changes for one election timeout plus this many rounds."""
 
 MAX_MESSAGES = 1_000
 """The message limit of a liveness test, per unit of patience. Without it, a library that floods would run for hours."""
@@ -41,13 +43,16 @@ MAX_LEADERS = 5
 """The number of leaders, per unit of patience, that may try to reach the goals."""
 
 INSISTING_ROUNDS = 2
-"""The number of rounds, per unit of patience, in which a request is repeated to a recovered leader that ignores it."""
+"""How often a membership change is sent to a leader that ignores it. The test's patience multiplies this number."""
 
 SETTLING_ROUNDS = READ_ROUNDS + 3
 """The maximum number of rounds that a liveness test waits for earlier requests. The leader may first have to commit."""
 
 HEARTBEAT_ROUNDS = range(1, 5)
-"""In these idle rounds, a leader's messages are heartbeats: the last commit has spread, and no server has timed out."""
+"""The rounds of an idle period in which any message from the leader must be a heartbeat.
+
+Earlier messages may still announce the last commit, and later ones may be caused by timeouts.
+"""
 
 MAX_LOOP_EVENTS = 30
 
@@ -77,12 +82,13 @@ class Stall(NamedTuple):
 def run_liveness_test(
     cluster: AdapterCluster, down: Sequence[str] = (), patience: int = FULL_PATIENCE, *, tests_leader: bool = True
 ) -> Stall | None:
-    """Let the cluster recover without the servers in `down`. A stall is also recorded as the cluster's `violation`.
+    """End all faults, and check that the cluster makes progress without the servers in `down`.
 
-    With `tests_leader`, the leader of the recovered cluster must also stay in office while it is idle, and accept
-    a membership change or a transfer.
+    With `tests_leader`, the leader must also stay in office while the cluster is idle, and accept a membership change
+    or a transfer. `patience` multiplies the time that the cluster gets.
 
-    Returns None if the cluster recovers, if Raft does not require it to, or if a step violates a safety property.
+    If the cluster stalls, the stall is returned and also recorded in `cluster.violation`. The result is None if the
+    cluster recovers, if Raft does not require it to, or if a step violates a safety property.
     """
     return LivenessTest(cluster, tuple(down), patience).run(tests_leader)
 
@@ -154,7 +160,7 @@ class LivenessTest:
             self._run_round()
 
     def _pursue_goals(self) -> UnmetGoal | None:
-        """Return the most basic goal that the cluster does not reach, or None if it reaches all goals.
+        """Run the cluster until it reaches all goals. If it does not, return the most basic goal that it misses.
 
         Reads come last, so they are also what fails if replication stops just after the first write, as it may with a
         bug in flow control. A second write tells the two stalls apart.
@@ -171,7 +177,7 @@ class LivenessTest:
         return unmet
 
     def _run_rounds(self) -> UnmetGoal | None:
-        """Run rounds until all goals are reached or the patience ends; return the goal that is still unmet."""
+        """Run rounds until all goals are met or a limit is reached. Return the unmet goal, or None."""
         cluster = self._cluster
         changed_in_round = 0
         max_messages = len(cluster.messages.delivered) + self._patience * MAX_MESSAGES
@@ -194,9 +200,11 @@ class LivenessTest:
         return None
 
     def _recovers_at_timeouts(self, unmet: UnmetGoal) -> bool:
-        """Return whether a stall ends, without a new election, if the leader and the stalled server time out.
+        """Give a stuck cluster a last chance by firing two election timers, and return whether it recovers.
 
-        Without ticks, the judge has only assumed that the messages between them reset their election timers.
+        When the judge simulates the timers, it assumes that messages reset them. A library may work differently, and
+        rely on a timeout to retry. So the leader and the stuck server each get one timeout. Progress counts only if the
+        leader stays in office.
         """
         cluster, leader = self._cluster, self._schedule.established_leader()
         if cluster.has_ticks or leader is None or self._patience < FULL_PATIENCE:
@@ -249,7 +257,11 @@ class LivenessTest:
         return None
 
     def _test_change(self, leader: str, request: Mapping[str, Any]) -> Stall | None:
-        """A library may refuse a change on principle. So a leader is stuck only if it accepts it in its next term."""
+        """Check that the leader still accepts a membership change, and return a stall if it is stuck.
+
+        A library may refuse this kind of change by design. A refusal therefore counts as a stall only if the same
+        server accepts the same change after being elected again.
+        """
         cluster, live = self._cluster, self._schedule.live
         tenure = Tenure(leader, cluster.states[leader].term)
         self._round_starts = [len(cluster.executed)]
@@ -275,7 +287,7 @@ class LivenessTest:
         return StalledCluster(self._cluster, self._schedule.live, events).find_obstacle(unmet)
 
     def _stall(self, unmet: UnmetGoal, end: int | None = None) -> Stall | None:
-        """Record the violation in the cluster and return it, unless Raft no longer promises a liveness test.
+        """Record a missed goal as a violation, and return the stall. Returns None if no progress is required.
 
         If a single event caused the violation, `end` is the position after that event. If the cluster is stuck in a
         loop, `end` is None.
@@ -301,7 +313,7 @@ class LivenessTest:
 
 
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
-    """Return the range of events to show as the loop of a stalled liveness test.
+    """Find the events that a stalled cluster keeps repeating, so that a report can show them as a loop.
 
     A kind of event counts as repeating if it occurs in the second half of the liveness test. The range starts after the
     last round that contains any other kind. It ends when each repeating kind has occurred, or after MAX_LOOP_EVENTS

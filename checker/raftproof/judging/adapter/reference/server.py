@@ -38,7 +38,7 @@ configuration_record = lru_cache(1_000)(trace.configuration_record)
 
 
 class ReferenceServer(Server):
-    """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
+    """Connects one server of our Raft core to the kit. Its state machine and snapshots are lists of entries."""
 
     header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
     can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
@@ -165,20 +165,22 @@ class ReferenceServer(Server):
 
 
 class LeaseFreeServer(ReferenceServer):
-    """The core confirms each read with a quorum. Other subclasses of `ReferenceServer` may add a lease."""
+    """A reference server that declares that it confirms every read with a quorum, instead of using a lease."""
 
     can = (*ReferenceServer.can, "lease_free_reads")  # type: ignore[assignment]
 
 
 class ReferenceAdapter(Cluster):
-    """The adapter of the reference implementation, or of other rules, in this process."""
+    """An in-process adapter for our Raft core, or for a variant with changed rules."""
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
         super().__init__(name, partial(LeaseFreeServer, variant))
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Adapter for the reference implementation.")
+    parser = argparse.ArgumentParser(
+        prog=f"python -m {__package__}", description="Adapter for the reference implementation."
+    )
     parser.add_argument("--mutant", choices=MUTANTS, help="use the rules of this broken variant")
     parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
     try:

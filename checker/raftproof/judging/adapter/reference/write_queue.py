@@ -1,8 +1,7 @@
-"""An adapter for the core with a write queue: `python -m raftproof.judging.adapter.reference.write_queue`.
+"""An adapter for our core with asynchronous disk writes: `python -m raftproof.judging.adapter.reference.write_queue`.
 
 Our own driver takes no input while it writes. This server keeps taking inputs, as many production libraries do. It
-demonstrates an adapter with pending writes, and the rules that such a library must follow. Each of its mutants breaks
-one of those rules.
+demonstrates the precautions that such a library needs, and each of its mutants omits one of them.
 """
 
 import argparse
@@ -20,7 +19,7 @@ from raftproof.kit import Cluster, Host, Json, serve
 
 
 class QueuedWrite(NamedTuple):
-    """A write, and the last entry of the log after it."""
+    """A pending disk write, with the index and term at which the log ends once it is stored."""
 
     persist: core.Persist
     last_index: int
@@ -28,10 +27,10 @@ class QueuedWrite(NamedTuple):
 
 
 class QueuedServer(ReferenceServer):
-    """A server that holds each message until the promised writes are on its disk.
+    """A server that writes asynchronously, and delays each message until the data that it depends on is on disk.
 
     Attributes:
-        durable: It knows that its disk has its log up to this index, and that no pending write changes that.
+        durable: The index up to which the log is known to be on disk, and safe from pending writes.
         durable_vote: The term and the vote that it knows to be on its disk.
         held: The messages that wait for a write.
     """
@@ -57,14 +56,18 @@ class QueuedServer(ReferenceServer):
         super().crash()
         del self.durable, self.durable_vote, self.held
 
-    # The rules
+    # The precautions
 
     def own_match_index(self) -> int:
-        """A leader counts itself only for its durable entries (thesis 10.2.1)."""
+        """Return the index up to which a leader may count itself for a commit: what is on its disk (thesis 10.2.1)."""
         return self.durable
 
     def may_send(self, message: core.Message) -> bool:
-        """A message waits for term and vote, an acknowledgement also for its entries. A refusal promises nothing."""
+        """Return whether everything that a message depends on is on disk.
+
+        Messages depend on the term and the vote, and an acknowledgement also depends on its entries. A rejection of
+        entries can always be sent.
+        """
         if isinstance(message, core.AppendEntriesResponse):
             return not message.success or (self.has_durable_vote and message.index <= self.durable)
         return self.has_durable_vote
@@ -74,9 +77,9 @@ class QueuedServer(ReferenceServer):
         return self.durable_vote == (self.server.current_term, self.server.voted_for)
 
     def is_current(self, write: QueuedWrite) -> bool:
-        """Whether the entries of a write are still those of the log, and no later write replaces them.
+        """Return whether the entries of a completed write are still in the log, and will not be overwritten on disk.
 
-        The term matters, too: entries that a later leader has replaced can return, but not within one term.
+        The write must be from the current term. Otherwise its entries may have been replaced and restored meanwhile.
         """
         entries = whole(self.server.log)[: write.last_index]
         has_entries = (len(entries), entries[-1].term if entries else 0) == (write.last_index, write.last_term)
@@ -118,7 +121,7 @@ class QueuedServer(ReferenceServer):
         self._execute(self._commit() if self.server.role is core.Role.LEADER else ())
 
     def failed(self, writes: Sequence[QueuedWrite]) -> None:
-        """Try again. To stop would be correct, too."""
+        """Retry the failed writes. Stopping the server would be correct too."""
         for write in writes:
             self.host.write(write)
 
@@ -158,21 +161,21 @@ class CountPendingEntries(QueuedServer):
 
 
 class TrustOldCompletions(QueuedServer):
-    """The completion of a write counts for the entries that have replaced its own."""
+    """A mutant that treats entries as durable when an older write to the same indexes completes."""
 
     def is_current(self, write: QueuedWrite) -> bool:
         return True
 
 
 class TrustReturnedEntries(QueuedServer):
-    """The completion of a write counts if its last entry is in the log again, although a later write replaces it."""
+    """A mutant that treats restored entries as durable, although a pending write will still overwrite them."""
 
     def is_current(self, write: QueuedWrite) -> bool:
         return super().is_current(write._replace(persist=replace(write.persist, current_term=self.server.current_term)))
 
 
 class IgnoreFailedWrites(QueuedServer):
-    """A write that has failed is taken for done."""
+    """A mutant that treats a failed write as if it had succeeded."""
 
     def failed(self, writes: Sequence[QueuedWrite]) -> None:
         for write in writes:
@@ -197,7 +200,7 @@ def queued_adapter(mutant: str | None = None) -> Cluster:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Adapter for the reference implementation, with pending writes.")
-    parser.add_argument("--mutant", choices=WRITE_MUTANTS, help="break one rule of the queue")
+    parser.add_argument("--mutant", choices=WRITE_MUTANTS, help="add this bug to the handling of writes")
     serve(queued_adapter(parser.parse_args().mutant))
 
 

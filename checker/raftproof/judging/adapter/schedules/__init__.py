@@ -1,7 +1,9 @@
-"""Schedules that are written by hand. The random ones are in `raftproof.judging.adapter.tapes`.
+"""Hand-written test runs, or scripts. Random runs are in `raftproof.judging.adapter.tapes`.
 
-- `macro_steps`: high-level test steps, such as "elect 2 with the vote of 3".
-- `scripted`: the cluster for scripts. `figure_8`, `membership` and `pending_writes` contain the scripts of the suite.
-- `probes`: short scripts that hold each kind of request across each kind of change, so that rare duties fall due.
-- `scenarios`: a few longer probes, for bugs in snapshots and quorums.
+Read `macro_steps` first: it defines the steps that scripts are made of, such as "elect 2 with the vote of 3".
+
+- `scripted`: the public class with which you can write your own scripts.
+- `figure_8`, `membership`, `pending_writes` and `stale_responses`: one script for each classic bug.
+- `snapshots_and_quorums`: short scripts for bugs that need an exact order of events.
+- `duty_scripts`: many short scripts that combine each kind of request with each kind of disturbance.
 """

@@ -1,7 +1,8 @@
-"""*Probes* are short scripts that make rare duties fall due. A duty that never falls due finds nothing.
+"""Generate short scripts that create the rare situations in which some duties apply.
 
-Random runs seldom leave a request half done across an election or a membership change, so the short_scripts try every
-pair. With ticks, they try each outage at each phase of the library's timers.
+Random runs seldom interrupt a client's request with an election or a membership change, so these scripts try every
+combination of a request and a disturbance. If the library's own timers can run, further scripts start each kind of
+outage at several moments within an election timeout.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -67,14 +68,14 @@ def lose_quorum(cluster: AdapterCluster) -> None:
 
 
 def disrupt(cluster: AdapterCluster) -> None:
-    """The follower campaigns although the others hear their leader."""
+    """Let the follower start an election while the other servers still hear from their leader."""
     cluster.execute_at("timeout", FOLLOWER)
     for message in list(cluster.messages.waiting):
         cluster.execute(replace(cluster.messages.delivery(message, cluster.next_number), hears_leader=True))
 
 
 def miss_elections(cluster: AdapterCluster) -> None:
-    """The leader campaigns again after the others have held two elections without it."""
+    """Hold two elections without the leader, and then let it campaign with its outdated term."""
     others = [server for server in cluster.setup.members if server != LEADER]
     for server in (others[0], others[-1]):
         campaign(cluster, server, others, attempts=2)
@@ -84,7 +85,7 @@ def miss_elections(cluster: AdapterCluster) -> None:
 
 
 def miss_promotion(cluster: AdapterCluster) -> None:
-    """The follower campaigns, and asks a learner that has not heard of its promotion."""
+    """Promote a learner without telling it, and then let the follower ask for its vote."""
     for to, group in (("learner", cluster.servers), ("voter", cluster.setup.members)):
         cluster.execute_at("change", LEADER, member=cluster.servers[-1], to=to)
         complete(replicate(cluster, LEADER, group, max_quiet_heartbeats=1))
@@ -93,7 +94,7 @@ def miss_promotion(cluster: AdapterCluster) -> None:
 
 
 def miss_addition(cluster: AdapterCluster) -> None:
-    """A new server campaigns and leads before the follower has heard of it."""
+    """Add a server and elect it, before the follower has learned that this server is a member."""
     spare = cluster.servers[-1]
     for to in ("learner", "voter"):
         cluster.execute_at("change", LEADER, member=spare, to=to)
@@ -107,7 +108,7 @@ def miss_addition(cluster: AdapterCluster) -> None:
 
 
 def remove_before_write(cluster: AdapterCluster) -> None:
-    """The follower's removal commits, and so the write behind it needs a smaller quorum."""
+    """Commit the follower's removal while a later write is pending, which changes the quorum for that write."""
     cluster.execute_at("change", LEADER, member=FOLLOWER, to="removed")
     complete(complete_writes(cluster, [LEADER]))
     removal = list(cluster.messages.waiting)
@@ -122,7 +123,7 @@ def remove_before_write(cluster: AdapterCluster) -> None:
 
 
 def lag_behind_change(cluster: AdapterCluster) -> None:
-    """The follower times out and is handed the leadership while its state machine has not applied a change."""
+    """Prompt the follower to campaign before it has applied a committed membership change."""
     cluster.lagging = {FOLLOWER}
     cluster.execute_at("change", LEADER, member=cluster.servers[-1], to="voter")
     complete(replicate(cluster, LEADER, cluster.servers, max_quiet_heartbeats=1))
@@ -133,7 +134,7 @@ def lag_behind_change(cluster: AdapterCluster) -> None:
 
 
 def compact_unacknowledged(cluster: AdapterCluster) -> None:
-    """The follower catches up with a write that it has missed, and compacts it. The leader hears of neither."""
+    """Let the follower receive an entry and compact its log, but lose its acknowledgement to the leader."""
     others = [server for server in cluster.servers if server != FOLLOWER]
     for group in (cluster.servers, others):
         cluster.execute_at("propose", LEADER)
@@ -154,7 +155,10 @@ def fail_transfer(cluster: AdapterCluster) -> None:
 
 
 def ask_leader(do: EventKind, **fields: Any) -> Callable[[AdapterCluster], object]:
-    """Return a change that is one request. Without a `member` or `add`, it concerns the spare server."""
+    """Return a function that sends the request `do` to the leader.
+
+    Unless `fields` says otherwise, a membership change is about the server that is waiting to join.
+    """
 
     def ask(cluster: AdapterCluster) -> None:
         spare = cluster.servers[-1]
@@ -165,7 +169,7 @@ def ask_leader(do: EventKind, **fields: Any) -> Callable[[AdapterCluster], objec
 
 
 class ClusterChange(NamedTuple):
-    """Something that happens to a cluster, and the capabilities that it needs."""
+    """A disturbance, such as an election or a restart, and the adapter capabilities that it requires."""
 
     happen: Callable[[AdapterCluster], object]
     needs: tuple[str, ...] = ()
@@ -197,13 +201,18 @@ CHANGES: Mapping[str, ClusterChange] = {
 }
 
 Fate = Literal["lost", "late", "answered late", "early", "next"]
-"""What happens to a request. Its first messages are "lost" or "late", or those that answer them are late. An "early"
-request reaches a leader that has just been elected, and the "next" one follows the change.
+"""How a client's request is timed relative to the disturbance.
+
+- "lost": the messages that the request causes are dropped.
+- "late": these messages arrive after the disturbance.
+- "answered late": they arrive at once, but their responses arrive after the disturbance.
+- "early": like "late", but the request is sent right after the leader's election.
+- "next": the request is sent only after the disturbance.
 """
 
 
 class HeldRequestScript(NamedTuple):
-    """Holds the messages of a request at `server` while one of the `CHANGES` happens."""
+    """A script that sends a client's request to `server`, and disturbs it with one of the `CHANGES`."""
 
     members: int
     spares: int
@@ -257,7 +266,7 @@ def pass_time(cluster: AdapterCluster, ticks: int, group: Collection[str] = ()) 
 
 
 def delay_messages(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
-    """Several servers time out before they hear each other."""
+    """Delay all messages for a whole election timeout, so that several servers campaign at once."""
     for server in timeout * list(cluster.clocks.order):
         cluster.execute_at("tick", server)
     spread(cluster)
@@ -273,14 +282,14 @@ def cut_off_leader(cluster: AdapterCluster, leader: str, follower: str, timeout:
 
 
 def cut_off_follower(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
-    """The follower's campaign arrives while the others still hear their leader."""
+    """Keep heartbeats from the follower until it campaigns, while the other servers still hear from the leader."""
     for server in (timeout + 1) * list(cluster.clocks.order):
         cluster.execute_at("tick", server)
         spread(cluster, set(cluster.servers) - {follower} if server != follower else ())
 
 
 def keep_losing_entries(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
-    """Before each tick of the leader, the last thing that it hears from its followers is a rejection."""
+    """Drop every other write, so that the followers keep rejecting entries for a whole election timeout."""
     for _ in range(timeout):
         for _ in ("lost", "rejected"):
             cluster.messages.set_all_aside()
@@ -302,7 +311,7 @@ OUTAGES = (delay_messages, crash_leader, cut_off_leader, cut_off_follower, keep_
 
 
 class OutageScript(NamedTuple):
-    """Lets one of the `OUTAGES` begin at one of the `PHASES` after the first election."""
+    """A script that waits for a leader, and then starts an outage. `phase` sets the delay between the two."""
 
     outage: Callable[[AdapterCluster, str, str, int], None]
     phase: int

@@ -21,7 +21,7 @@ SERVERS = "12345"
 FOLLOWERS = "234"
 
 OLD_VALUES = ("a1", "a2", "a3", "a4")
-"""Most leaders append a no-op when they are elected. The old entries must fill a message, or it travels with them."""
+"""The entries of the old term. They must fill a whole message, or the new leader's no-op would be sent with them."""
 
 ROUNDS = 12
 """Number of heartbeats in each half of stage (c): enough to step back over all old entries, one at a time."""
@@ -51,9 +51,9 @@ def figure_8(cluster: ScriptedCluster) -> None:
 
 
 def take_over(cluster: ScriptedCluster, server: str, rival: str) -> None:
-    """Elect a server without its rival, which only hears of the election afterwards.
+    """Elect `server` while `rival` is cut off, and then let the rival learn of the election.
 
-    Some libraries appoint the server with the best log among those that answer, and that would be the rival.
+    The rival must not take part because some libraries appoint the reachable server with the best log.
     """
     cluster.take_over(server, SERVERS.replace(rival, ""))
     for message in cluster.take(server, rival):
@@ -62,7 +62,7 @@ def take_over(cluster: ScriptedCluster, server: str, rival: str) -> None:
 
 
 def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:
-    """Propose values, and lose all messages."""
+    """Let the leader append values to its log without replicating them."""
     for value in values:
         cluster.ask("propose", leader, value=value)
     cluster.waiting.clear()
@@ -103,7 +103,10 @@ def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
 
 
 def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
-    """Check that leader 1 has had its chance to commit wrongly: the followers have acknowledged old entries."""
+    """Raise InconclusiveError unless the followers have acknowledged old entries, but have no new ones.
+
+    Only in this situation could a faulty leader commit too early.
+    """
     term = cluster.leaders().get("1")
     if term is None:
         raise InconclusiveError("server 1 steps down while it replicates its old entries")

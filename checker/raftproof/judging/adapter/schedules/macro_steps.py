@@ -1,11 +1,11 @@
-"""A *macro step* is one line of a test: a server is elected within a group, or a leader replicates within a group.
+"""Building blocks for tests, such as "elect this server" or "replicate the leader's log to these servers".
 
-Figure 8 of the Raft paper has about 30 events in an exact order, which random events rarely hit. But it has only six
-macro steps. Many bugs appear only when a macro step stops halfway, so the long macro steps are generators, which yield
-after each visible change: a caller that stops the iteration gets a prefix.
+Each of these *macro steps* executes many events. Figure 8 of the Raft paper needs about 30 events in an exact order,
+but only six macro steps. Many bugs appear only when an election or a replication stops halfway, so the long macro steps
+are generators: the caller can interrupt one by no longer iterating.
 
-A *group* is a sequence of servers. When one step sends several messages, the first server in the group receives its
-message first.
+The argument `group` lists the servers that can reach each other. If a step sends several messages, they are delivered
+in the order of this list.
 """
 
 from collections import deque
@@ -20,7 +20,7 @@ ELECTION_ATTEMPTS = 4
 
 QUICK_ATTEMPTS = 2
 VOTING_INTERVALS = 6
-"""The first attempts take no time. In the later ones, a candidate waits for this many heartbeat intervals."""
+"""The heartbeat intervals for which a candidate waits for late votes, once its QUICK_ATTEMPTS have failed."""
 
 QUIET_HEARTBEATS = 3
 """Replication ends after this many heartbeats without a visible change. Some libraries resend only now and then."""
@@ -28,8 +28,10 @@ QUIET_HEARTBEATS = 3
 MAX_HEARTBEATS = 12
 
 QUIET_DELIVERIES = 15
-"""A group is quiet after this many deliveries for each server without a visible change. In some libraries, each
-response causes a new request."""
+"""Delivery stops after this many messages per server have changed nothing.
+
+Without a limit it might never stop, because some libraries answer every response with a new request.
+"""
 
 MAX_DELIVERIES = 1_000
 
@@ -44,10 +46,12 @@ def complete(macro_step: Iterator[object]) -> None:
 def deliver_until_quiet(
     cluster: AdapterCluster, group: Sequence[str], deliver: Callable[[Message], object] | None = None
 ) -> Iterator[None]:
-    """Deliver the waiting messages within a group, the oldest first; yield after each. All others keep waiting.
+    """Deliver messages between the servers in `group`, oldest first, until nothing changes any more.
 
-    Before each delivery, the group completes its writes and applies its entries, unless the schedule holds them back.
-    `deliver` replaces the delivery of a message. If it does nothing, the message is set aside.
+    Yields after each event. Messages from or to other servers keep waiting. Before each delivery, the servers complete
+    their disk writes and apply their committed entries, unless the test holds those back.
+
+    If `deliver` is given, it is called instead of `cluster.deliver`. It can drop a message by doing nothing.
     """
     messages = cluster.messages
     order = {server: position for position, server in enumerate(group)}
@@ -71,7 +75,7 @@ def deliver_until_quiet(
 
 
 def complete_writes(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[None]:
-    """Complete the writes of all disks in a group that are not stalled, also those that follow; yield after each."""
+    """Complete disk writes until the group has none left, and yield after each write. Hanging disks are skipped."""
     for server in group:
         for _ in range(MAX_DELIVERIES):
             if server in cluster.stalled or not (cluster.pending[server] and cluster.execute_at("complete", server)):
@@ -80,7 +84,10 @@ def complete_writes(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[N
 
 
 def apply_entries(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[None]:
-    """Let the state machines of a group catch up, except the lagging ones; yield after each request."""
+    """Let the group's servers apply their committed entries, and yield after each request.
+
+    Servers in `cluster.lagging` are skipped.
+    """
     for server in group:
         for _ in range(MAX_DELIVERIES):
             before = cluster.applied[server]
@@ -94,7 +101,7 @@ def apply_entries(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[Non
 
 
 def step_down(cluster: AdapterCluster, server: str) -> None:
-    """Let a server stop leading: by its election timeout, or else by a crash."""
+    """Make a leader step down. If an election timeout does not achieve that, the server is rebooted."""
     if cluster.states[server].role == "leader":
         cluster.execute_at("timeout", server)
     if cluster.states[server].role == "leader":
@@ -145,7 +152,11 @@ def await_votes(
 
 
 def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:
-    """Return the followers that may refuse a candidate only because their clocks have stood still (thesis 4.2.3)."""
+    """Return the followers that need a timeout of their own before they will vote for a new candidate.
+
+    A follower may refuse to vote soon after hearing from a leader (thesis 4.2.3). If the judge causes a timeout by
+    advancing only the candidate's clock, that period never ends for the followers.
+    """
     if not cluster.made_of_ticks:
         return []
     others = (server for server in group if server != candidate and server not in cluster.crashed)
@@ -153,7 +164,10 @@ def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str
 
 
 def pass_interval(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> None:
-    """Let a heartbeat interval pass for a leader. Followers that fetch need the time too, to repeat a lost request."""
+    """Let one heartbeat interval pass on the leader.
+
+    If followers pull entries from the leader, the interval passes for them too, so that they can retry a lost request.
+    """
     cluster.execute_at("heartbeat", leader)
     if any(isinstance(message, Fetch) for message in cluster.messages.sent):
         for server in group:
@@ -216,15 +230,19 @@ def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None
 
 
 def cut_off_committed_entries(cluster: AdapterCluster) -> None:
-    """Split the cluster around the holders of the committed log. An entry that was committed too early is then lost."""
+    """Try to make the cluster lose an entry that was committed too early.
+
+    The servers that store the committed log are cut off, and the others try to elect a leader without them.
+    """
     complete(split(cluster, holders_of(cluster, cluster.committed_log)))
 
 
 def read_after_takeover(cluster: AdapterCluster, reader: str, side: Sequence[str]) -> None:
-    """Let the servers outside a reader's side elect a leader and commit a write, and then read on the reader's side.
+    """Try to provoke a stale read at `reader`, which is partitioned off together with the servers in `side`.
 
-    The side gets everything that it could mistake for a confirmation: its own responses, old and repeated messages, and
-    at last the refusals of the other servers.
+    First the other servers elect a leader and commit a write. Then the reader gets a read, and its side receives
+    everything that it might mistake for a confirmation of its leadership: responses from its own side, old messages,
+    and finally the refusals of the other servers.
     """
     others = [server for server in cluster.servers if server not in side]
     for server in sorted(cluster.crashed):

@@ -7,7 +7,7 @@ SERVERS = "1234"
 
 
 def competing_changes(cluster: ScriptedCluster) -> None:
-    """Let two leaders each remove another server, and each use the majority of its own configuration.
+    """Try to create two disjoint majorities, by letting two leaders each remove a different server.
 
     Two configurations that differ in one server have overlapping majorities. But two leaders can each make one change
     to the same configuration, and then their majorities need not overlap. So a leader must commit an entry of its own
@@ -39,9 +39,10 @@ def competing_changes(cluster: ScriptedCluster) -> None:
 
 
 def lost_promotion(cluster: ScriptedCluster) -> None:
-    """Leave a learner with the best log, while the only other server that could win already counts it as a voter.
+    """Make the next election hard by interrupting the promotion of a learner.
 
-    Without server 2, the learner refuses its vote to server 1, and server 1 refuses its vote to server 3.
+    In the end, only server 1 counts the learner 4 as a voter, and 4 has a newer log than 1. If server 2 then stays
+    down, 4 refuses to vote for 1, and 1 refuses to vote for 3.
     """
     cluster.elect("1", "123")
     cluster.replicate("1", "123")

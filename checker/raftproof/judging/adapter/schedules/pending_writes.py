@@ -1,10 +1,10 @@
-"""Scripts for libraries that write to disk asynchronously. Each script stalls a disk for many steps."""
+"""Scripts for libraries that write to disk asynchronously. Each script lets a disk hang for many steps."""
 
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 
 
 def forgotten_term(cluster: ScriptedCluster) -> None:
-    """Let a server lead a term that is not on its disk, and lead it again after a crash, with another entry.
+    """Try to make a server lead the same term twice, by crashing it before that term reaches its disk.
 
     A correct library asks for votes only when its term is durable, or waits for that before it leads.
     """
@@ -12,7 +12,7 @@ def forgotten_term(cluster: ScriptedCluster) -> None:
 
 
 def sole_voter(cluster: ScriptedCluster) -> None:
-    """The same with a sole voter, which needs no other vote, and its learner."""
+    """Try to make a cluster's only voter lead the same term twice, and send conflicting entries to a learner."""
     cluster.elect("1", "1")
     cluster.replicate("1", "1")
     cluster.ask("change", "1", member="2", to="learner")
@@ -37,9 +37,10 @@ def lead_twice(cluster: ScriptedCluster, voters: str, first_follower: str, secon
 
 
 def returning_entry(cluster: ScriptedCluster) -> None:
-    """Let the entries of server 2 be replaced and then return, while all three writes are pending (the ABA problem).
+    """Check that a server is not misled by the completion of an outdated disk write (the ABA problem).
 
-    The completion of the first write names entries that are in the log again. But the second will still replace them.
+    While its disk hangs, server 2 appends entries, replaces them, and gets the original entries back. When the first
+    write completes, those entries look durable, although the second write is about to overwrite them.
     """
     cluster.take_over("1", "12345")
     cluster.settle("2")

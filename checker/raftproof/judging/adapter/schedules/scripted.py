@@ -1,6 +1,6 @@
 """Drive an adapter through a schedule that is written by hand.
 
-A *script* is a function that gets a `ScriptedCluster` and says what happens: who times out, and which messages arrive.
+A script is a function that gets a `ScriptedCluster` and says what happens: who times out, and which messages arrive.
 It selects messages by their sender, receiver and content, not by their position, so one script can run on libraries
 that send different messages.
 """

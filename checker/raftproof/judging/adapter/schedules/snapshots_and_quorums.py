@@ -1,7 +1,8 @@
 """Short scripts for bugs in snapshots and quorums, which appear only if events happen in an exact order.
 
-An exhaustive search finds such an order, but random runs seldom do. A script demands nothing of a library: if a
-request is refused, or the network cannot reorder messages, it goes on. Like every script, it ends with a liveness test.
+An exhaustive search finds such an order, but random runs seldom do. These scripts assert nothing themselves: if a
+request is refused, or the network cannot reorder messages, they carry on. The suite checks each step, and ends each
+script with a liveness test.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -59,7 +60,7 @@ def add_voter(cluster: AdapterCluster, group: Sequence[str]) -> None:
 
 
 def hold_snapshot(cluster: AdapterCluster) -> list[Message]:
-    """Let the leader compact its log, and talk to the follower until it sends a snapshot. Return that message."""
+    """Make the leader send a snapshot to the follower, and return the snapshot message without delivering it."""
     held: list[Message] = []
 
     def deliver(message: Message) -> None:
@@ -84,7 +85,7 @@ def lose_snapshot(cluster: AdapterCluster) -> None:
 
 
 def overtake_snapshot(cluster: AdapterCluster) -> None:
-    """A snapshot arrives after the follower has acknowledged a later entry, but before it knows of the commit."""
+    """Deliver a snapshot to a follower that has already acknowledged a later entry, which it must not discard."""
     cluster.execute_at("propose", LEADER)
     first_write = hold_messages(cluster, THIRD)
     cluster.execute_at("propose", LEADER)
@@ -96,7 +97,7 @@ def overtake_snapshot(cluster: AdapterCluster) -> None:
 
 
 def append_behind_snapshot(cluster: AdapterCluster) -> None:
-    """Delayed entries arrive after the follower has compacted them."""
+    """Deliver a delayed AppendEntries after the follower has compacted the same entries into a snapshot."""
     cluster.execute_at("propose", LEADER)
     delayed = hold_messages(cluster, FOLLOWER)
     catch_up(cluster, LEADER, cluster.servers)
@@ -105,7 +106,7 @@ def append_behind_snapshot(cluster: AdapterCluster) -> None:
 
 
 def install_over_conflict(cluster: AdapterCluster) -> None:
-    """A deposed leader gets a snapshot that ends in the middle of the entries that it shares with one other server."""
+    """Send a snapshot to a deposed leader whose log conflicts with the snapshot and extends beyond it."""
     for _ in range(3):
         cluster.execute_at("propose", LEADER)
     catch_up(cluster, LEADER, [LEADER, cluster.servers[-1]])
@@ -118,14 +119,18 @@ def install_over_conflict(cluster: AdapterCluster) -> None:
 
 
 def compact_during_change(cluster: AdapterCluster) -> None:
-    """The follower installs a snapshot that the leader has taken while a change was uncommitted."""
+    """Let the leader take a snapshot during an uncommitted membership change, and send it to the follower."""
     commits_write(cluster, LEADER, [LEADER, THIRD])
     cluster.execute_at("change", LEADER, member=THIRD, to="removed")
     deliver_all(cluster, hold_snapshot(cluster))
 
 
 def learn_members_from_snapshot(cluster: AdapterCluster) -> None:
-    """Only a snapshot tells the follower that a server was replaced. Then the follower is alone with that server."""
+    """Check that the follower adopts the membership in a snapshot.
+
+    A server is replaced, and the follower learns of that only from a snapshot. It is then partitioned off with the
+    removed server. Together, they are a majority only in the old configuration.
+    """
     spare = cluster.servers[-1]
     add_voter(cluster, [LEADER, THIRD, spare])
     cluster.execute_at("change", LEADER, member=THIRD, to="removed")
@@ -138,7 +143,10 @@ def learn_members_from_snapshot(cluster: AdapterCluster) -> None:
 
 
 def write_to_minorities(cluster: AdapterCluster) -> None:
-    """Each write reaches another pair of followers. If the leader commits it, the others elect a successor."""
+    """Check that a leader of seven servers does not commit a write that reaches only two followers.
+
+    If it does, the other servers elect a new leader, which exposes the lost write.
+    """
     for pair in pairwise(cluster.servers[1:]):
         cluster.messages.set_all_aside()
         if commits_write(cluster, LEADER, [LEADER, *pair]):
@@ -154,14 +162,14 @@ def isolate_with_learner(cluster: AdapterCluster) -> None:
 
 
 def isolate_removed_leader(cluster: AdapterCluster) -> None:
-    """The leader's removal commits. A leader that stays in office then gets a read, after its successor's write."""
+    """Remove the leader and cut it off. If it stays in office, it gets a read after its successor has written."""
     cluster.execute_at("change", LEADER, member=LEADER, to="removed")
     catch_up(cluster, LEADER, cluster.servers)
     complete(split(cluster, [LEADER]))
 
 
 def remove_followers_in_turn(cluster: AdapterCluster) -> None:
-    """An isolated leader is asked to remove one follower after the other, with a write in between."""
+    """Ask an isolated leader to remove its followers one by one, with a write after each request."""
     for follower in cluster.servers[1:]:
         cluster.execute_at("change", LEADER, member=follower, to="removed")
         cluster.execute_at("propose", LEADER)
@@ -169,7 +177,7 @@ def remove_followers_in_turn(cluster: AdapterCluster) -> None:
 
 
 def remove_followers_jointly(cluster: AdapterCluster, round_trips: int) -> None:
-    """The leader is isolated while it removes all followers, who are a majority of the old voters only."""
+    """Start a joint change that removes all followers, and isolate the leader after `round_trips` exchanges."""
     cluster.execute_at("change_voters", LEADER, remove=tuple(cluster.servers[1:]))
     for _ in range(2 * round_trips):
         deliver_waiting(cluster)
@@ -177,7 +185,7 @@ def remove_followers_jointly(cluster: AdapterCluster, round_trips: int) -> None:
 
 
 def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
-    """A new server leads, appends its own removal, and restarts. It has the best log, so only it can be elected."""
+    """Restart a leader just after it has appended its own removal. It has the newest log, so it must campaign."""
     spare = cluster.servers[-1]
     add_voter(cluster, cluster.servers)
     campaign(cluster, spare, cluster.servers)
@@ -190,7 +198,10 @@ def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
 
 
 class ExactOrderScript(NamedTuple):
-    """Lets something `happen` to a cluster whose leader has committed a write. It `needs` some capabilities."""
+    """A script that elects a leader, commits a write, and then calls `happen`.
+
+    `needs` lists the capabilities that the adapter must have.
+    """
 
     happen: Callable[[AdapterCluster], None]
     needs: tuple[str, ...] = ()

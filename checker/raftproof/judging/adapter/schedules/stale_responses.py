@@ -34,7 +34,7 @@ def settle_with_repeats(cluster: ScriptedCluster, server: str, responder: str) -
 
 
 def late_votes(cluster: ScriptedCluster) -> None:
-    """Deliver the votes of an earlier campaign to a candidate whose term has a leader. It must not count them.
+    """Check that a candidate does not count delayed votes from one of its earlier campaigns.
 
     No later message overtakes these votes, so the script also suits a network that keeps the order of each link.
     """

@@ -1,10 +1,12 @@
-"""The default test suite of `raftproof judge adapter`, which runs all test methods within one budget.
+"""The test suite of `raftproof judge adapter`, which runs all test methods within one budget.
 
-- `parts`: the scripts, the probes, and the random tapes.
-- `rounds`: divides the budget among the parts, and adds up the `results`.
-- `batches`: a few seconds of one part, for one worker. It passes each run to `collecting`, which keeps the faults.
-  `tape_search` is the batch of random tapes, and `escalation` tries to turn deviations into violations.
-- `triage`: keeps the new faults, and chooses those to confirm and to shrink. `replays` repeats those of earlier runs.
-- `activity`: counts elections, writes and so on, to confirm that the runs did something.
-- `trials`: confirms that a declared feature has an effect.
+Read `scheduler` first: it divides the budget into batches, each a few seconds of work for one worker.
+
+- `batch_kinds` lists what a batch can do, `batches` executes one, and `results` defines its input and output.
+- `tape_search` executes a batch of random runs.
+- `run_collector` keeps the faults of one batch, and `triage` chooses among the faults of all batches.
+- `stall_confirmation` tells a stalled cluster from a slow one.
+- `escalation` tries to turn deviations into violations.
+- `saved_findings` replays the findings of earlier runs.
+- `activity` and `capability_checks` make sure that the adapter does not simply ignore requests.
 """

@@ -11,7 +11,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.oracle.steps import InstallSnapshot, Other, TimeoutNow, TraceState, TraceStep
 
 WRITES_FAILED = "writes failed"
-"""If writes complete late, it depends only on the judge's luck whether one fails. So a count of 0 is only a gap."""
+"""The only statistic that may be 0 without making the verdict inconclusive, because it depends on chance."""
 
 NEEDED_REQUESTS: Mapping[str, str] = {
     "elections won": "timeout",
@@ -28,7 +28,7 @@ NEEDED_REQUESTS: Mapping[str, str] = {
     "writes completed late": "pending_writes",
     WRITES_FAILED: "pending_writes",
 }
-"""The statistics, each with the request without which it may be 0."""
+"""For each statistic, the request or capability that an adapter must support for it to be counted."""
 
 WRITE_STATISTICS = {"complete": "writes completed late", "fail": WRITES_FAILED}
 

@@ -1,4 +1,4 @@
-"""The parts of the suite. Each part combines a way to choose events with a cluster to run them on."""
+"""The kinds of work that a batch of the test suite can do, such as running a script or shrinking a failure."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import cycle, islice
@@ -10,25 +10,24 @@ from msgspec.structs import replace
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
-from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes, stale_responses
 from raftproof.judging.adapter.schedules.duty_scripts import DutyScript, duty_scripts_for
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.adapter.schedules.snapshots_and_quorums import EXACT_ORDER_SCRIPTS, ExactOrderScript
 from raftproof.judging.adapter.suite.capability_checks import CapabilityCheck
+from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
 from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.model import Network
 
 
 class Script(NamedTuple):
-    """A schedule by hand, and the number of servers that it needs."""
+    """A hand-written test run, and the cluster that it needs."""
 
     servers: int
     run: Callable[[ScriptedCluster], None]
     needs: tuple[str, ...] = ()
-    """The capabilities without which it is skipped."""
+    """The capabilities that the adapter must have. Otherwise the script is skipped."""
     spares: int = 0
     repeats_messages: bool = False
 
@@ -51,7 +50,7 @@ SCRIPTS_PER_BATCH = 50
 
 
 class ScriptPart(NamedTuple):
-    """One of `SCRIPTS`."""
+    """The part of the suite that runs one of the `SCRIPTS`."""
 
     name: str
     setup: ClusterSetup
@@ -61,7 +60,7 @@ class ScriptPart(NamedTuple):
 
 
 class ShortScriptsPart(NamedTuple):
-    """Some of the short_scripts. Each draws its modes and library options from `capabilities`."""
+    """The part of the suite that runs a list of short scripts, with options that `capabilities` allows."""
 
     short_scripts: tuple[DutyScript | ExactOrderScript, ...]
     setup: ClusterSetup
@@ -72,7 +71,7 @@ class ShortScriptsPart(NamedTuple):
 
 
 class CapabilityPart(NamedTuple):
-    """The trials of declared features that may have no effect."""
+    """The part of the suite that checks whether the adapter's declared capabilities have any effect."""
 
     checks: tuple[CapabilityCheck, ...]
     setup: ClusterSetup
@@ -83,7 +82,10 @@ class CapabilityPart(NamedTuple):
 
 
 class TapePart(NamedTuple):
-    """Random tapes, with or without ticks as `setup` says. With `members`, all clusters begin with that many."""
+    """The part of the suite that generates random runs.
+
+    `setup` says whether the library's own timers run. `members` is the initial cluster size, or None for random sizes.
+    """
 
     setup: ClusterSetup
     members: int | None
@@ -97,22 +99,14 @@ class TapePart(NamedTuple):
 
 
 class ReplayPart(NamedTuple):
-    """The replays of the baseline's known findings, and of the findings that earlier runs have saved."""
+    """The part of the suite that replays the findings in the baseline, and those that earlier runs have saved."""
 
     def __str__(self) -> str:
         return "the replay of a known or saved finding"
 
 
-class SuspectedStall(NamedTuple):
-    """A run whose short liveness test has failed. The library may only be slow."""
-
-    pattern: FaultPattern
-    schedule: Schedule
-    found_by: str
-
-
 class ConfirmingPart(NamedTuple):
-    """Long liveness tests for suspected stalls with the same symptom and cause, until one of them is a new finding."""
+    """The part of the suite that gives similar suspected stalls a long liveness test, until one is confirmed."""
 
     stalls: tuple[SuspectedStall, ...]
 
@@ -121,7 +115,7 @@ class ConfirmingPart(NamedTuple):
 
 
 class ShrinkingPart(NamedTuple):
-    """The shrinking of a run that another part has found."""
+    """The part of the suite that shrinks a failing run."""
 
     found: Reproduction
 
@@ -143,9 +137,10 @@ def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
 def short_script_parts(
     capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float
 ) -> Iterator[ShortScriptsPart]:
-    """Yield the short_scripts in batches: a random sample for a small effort, and each several times for a large one.
+    """Choose the short scripts to run, and yield them in batches.
 
-    The exact_scripts are few, and each is the only quick way to its bugs, so all of them run first, with any effort.
+    The few scripts for snapshots and quorums always run first, because nothing else finds their bugs quickly. Of the
+    many scripts for duties, a small effort runs a random sample, and a large effort runs each several times.
     """
     possible = (script for script in EXACT_ORDER_SCRIPTS if capabilities.can.issuperset(script.needs))
     if exact_scripts := tuple(script for script in possible if servers in (None, script.members)):

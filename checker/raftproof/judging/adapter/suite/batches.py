@@ -1,4 +1,4 @@
-"""A *batch* is the unit of work for one worker: a few seconds of runs from one part of the test suite.
+"""Execute a batch: a few seconds of runs from one part of the test suite, for one worker.
 
 The result depends only on the batch's fields and on the adapter.
 """
@@ -46,7 +46,7 @@ from raftproof.oracle.errors import InconclusiveError, NoResponseError
 
 
 class BatchRunner:
-    """Executes a batch. It calls `while_busy` regularly."""
+    """Executes one batch of test runs, and calls `while_busy` regularly so that progress can be shown."""
 
     def __init__(self, adapter: Adapter, batch: SuiteBatch, while_busy: Callable[[], None] | None = None) -> None:
         self._runs = RunCollector(adapter, batch, while_busy)
@@ -55,7 +55,7 @@ class BatchRunner:
         self._batch = batch
 
     def run(self) -> BatchResult:
-        """After KeyboardInterrupt, `result` has the faults so far."""
+        """Execute the batch, and return its result. If it is interrupted, `self.result` has the faults found so far."""
         result, part = self.result, self._batch.part
         try:
             self._run_part()
@@ -104,7 +104,7 @@ class BatchRunner:
                 search_after_unsafe_deviations(self._runs)
 
     def _run_script(self, part: ScriptPart) -> None:
-        """Follow a script as far as the library can, then judge its events like those of any run."""
+        """Run a script as far as the library allows, and then replay its events with all checks enabled."""
         setup = part.setup
         cluster = ScriptedCluster(self._adapter, setup.members, setup.spares, judged=False, options=setup.options)
         try:
@@ -119,7 +119,10 @@ class BatchRunner:
         self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
-        """Run each script with random options. Its liveness test lets the duties fall due that take some heartbeats."""
+        """Run each short script with the options that it chooses, and end it with a liveness test.
+
+        That test also reveals neglected duties that take several heartbeats to notice.
+        """
         runs, rng = self._runs, self._runs.rng
         can, declared = part.capabilities.can, part.capabilities.options
         for script in takewhile(lambda _: runs.may_go_on(math.inf), part.short_scripts):
@@ -142,7 +145,7 @@ class BatchRunner:
             runs.add_run(FinishedRun(cluster, stall))
 
     def _run_schedule(self, schedule: Schedule) -> None:
-        """Judge a schedule, and then spend the batch's budget on liveness tests from its rarest states."""
+        """Check each step of a schedule, and then run liveness tests from the rarest states that it has reached."""
         runs = self._runs
         hits: Counter[int] = Counter()
         starts: dict[int, Schedule] = {}
@@ -161,7 +164,11 @@ class BatchRunner:
             self._check_liveness_from(start)
 
     def _check_liveness_from(self, start: Schedule) -> None:
-        """Let few servers recover, often after a restart of the leaders, because both leave the fewest ways out."""
+        """Replay `start`, and then run a liveness test under difficult conditions.
+
+        Few servers stay up, and the leaders are often restarted first, so that the cluster has few ways to work around
+        a bug.
+        """
         runs, rng = self._runs, self._runs.rng
         cluster = replay(self._adapter, start, "properties").cluster
         stall = None

@@ -1,8 +1,8 @@
-"""A check that an adapter declares must have an effect, even if none of its duties is promised.
+"""Check that the capabilities that an adapter declares, such as PreVote, really have an effect.
 
-If the runs so far have neglected one of a check's duties, the check gets a schedule in a cluster without faults. If it
-has no effect even there, the duty counts as promised in that schedule. Reads need no schedule: every liveness test
-demands one.
+If the library has skipped a duty that belongs to a capability, we try that capability in a cluster without faults. If
+it has no effect even there, the skipped duty is reported, although the adapter has not promised it. Reads need no such
+check, because every liveness test requires a read to be answered.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -23,7 +23,7 @@ from raftproof.judging.adapter.replay import END_OF_RUN, Schedule
 from raftproof.judging.adapter.schedules.macro_steps import commits_write, complete, deliver_until_quiet
 
 WAITING_ROUNDS = 9
-"""A check gets this many heartbeat intervals to take effect, which is just short of the assumed election timeout."""
+"""The heartbeat intervals that a request gets to take effect, just short of the assumed election timeout."""
 
 
 def pass_time(cluster: AdapterCluster) -> None:
@@ -34,7 +34,7 @@ def pass_time(cluster: AdapterCluster) -> None:
 
 
 def keeps_term_without_pre_votes(cluster: AdapterCluster, leader: str, follower: str) -> bool:
-    """A follower whose log is behind gets no pre-vote."""
+    """Return whether PreVote works: a follower with an outdated log must keep its term when it times out."""
     term = cluster.states[follower].term
     is_behind = commits_write(cluster, leader, [server for server in cluster.servers if server != follower])
     cluster.messages.set_all_aside()
@@ -60,7 +60,7 @@ def accepts_a_change(cluster: AdapterCluster, leader: str, follower: str) -> boo
 
 
 def hands_over(cluster: AdapterCluster, leader: str, follower: str) -> bool:
-    """Some server must campaign before the judge fires an election timer."""
+    """Return whether a leadership transfer makes another server campaign, without the help of a timeout."""
     first = len(cluster.executed)
     cluster.execute_at("transfer", leader, member=follower)
     pass_time(cluster)
@@ -84,7 +84,7 @@ def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -
 
 
 class CapabilityCheck(NamedTuple):
-    """A capability, the duties that describe it, and a schedule that returns whether it has an effect."""
+    """A capability, the duties that belong to it, and a function that tests whether it has an effect."""
 
     capability: str
     duties: tuple[Duty, ...]
@@ -103,8 +103,8 @@ CAPABILITY_CHECKS = (
 )
 
 
-def suspect_features(can: Collection[str], counts: DutyCounts) -> tuple[CapabilityCheck, ...]:
-    """Return the declared checks with a duty that was neglected while it was not promised."""
+def needed_checks(can: Collection[str], counts: DutyCounts) -> tuple[CapabilityCheck, ...]:
+    """Return the checks for those declared capabilities of which the library has skipped an unpromised duty."""
     declared = (check for check in CAPABILITY_CHECKS if check.capability in can)
     return tuple(check for check in declared if any(counts[duty.name, False, False] for duty in check.duties))
 
@@ -112,7 +112,10 @@ def suspect_features(can: Collection[str], counts: DutyCounts) -> tuple[Capabili
 def run_capability_checks(
     adapter: Adapter, setup: ClusterSetup, can: Collection[str], checks: Collection[CapabilityCheck]
 ) -> Iterator[Schedule]:
-    """Yield the schedule of each schedule in which a check has no effect. Its setup promises the check's duties."""
+    """Run the checks, and yield the schedule of each one that fails.
+
+    The schedule marks the capability's duties as promised, so replaying it reports them as deviations.
+    """
     options = ClusterOptions(pre_vote="pre_vote" in can)
     for check in checks:
         promises = tuple(duty.name for duty in check.duties)

@@ -1,4 +1,4 @@
-"""Follow up the faults of a batch. Above all, try to turn deviations into violations by continuing their runs.
+"""Investigate the faults of a batch further, mainly by trying to extend a deviation to a real violation.
 
 A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
 """
@@ -33,14 +33,18 @@ RECHECK_SHARE = 0.1
 MIN_LIVENESS_REQUESTS = 600
 
 FIRST_SEARCH_REQUESTS = 2_500
-"""At least this many follow a new deviation, which may not occur again, unless it has already led to a violation."""
+"""The minimum budget for the search after a new kind of deviation, because it may not occur again."""
 
 MAX_SEARCH_STARTS = 6
 MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 
 def recheck_known_faults(runs: RunCollector) -> None:
-    """Repeat runs that look like a known finding without its ingredients, which they may have by coincidence."""
+    """Look for new bugs among the runs that resemble a known finding.
+
+    Each run is replayed without something that the known finding needs, such as restarts. If it still fails, the
+    resemblance was a coincidence.
+    """
     budget = (1 + RECHECK_SHARE) * runs.result.cost
     rarest_first = sorted(runs.rechecks.values(), key=len)
     for schedules in filter(None, chain(*zip_longest(*rarest_first))):
@@ -63,7 +67,10 @@ def check_liveness_after_deviations(runs: RunCollector) -> None:
 
 
 def search_after_unsafe_deviations(runs: RunCollector) -> None:
-    """Continue each run with a split, first at once, and then after some random moves."""
+    """Try to turn each unsafe deviation into a safety violation, by partitioning the cluster after it.
+
+    The first attempt partitions the cluster immediately. Later attempts may execute some random events first.
+    """
     result, rng = runs.result, runs.rng
     guards = (guard for guard, example in result.examples.items() if not example.is_neglect)
     is_new = any(guard not in runs.batch.knowledge.guards for guard in guards)
@@ -94,14 +101,18 @@ def search_after_unsafe_deviations(runs: RunCollector) -> None:
 
 
 def lose_or_stall_writes(cluster: AdapterCluster, loses: bool) -> None:
-    """A promise that is not on the disk does harm only if the write is lost: now, or after more steps."""
+    """Keep pending writes from reaching the disk, to expose a server that has acknowledged them too early.
+
+    With `loses`, the writing servers are rebooted now. Otherwise their disks hang, so a later crash can lose the
+    writes.
+    """
     cluster.stalled = set() if loses else set(cluster.writers)
     for server in sorted({*cluster.writers, *cluster.failed}) if loses else ():
         cluster.reboot(server)
 
 
 def cut_off_reader(cluster: AdapterCluster, reader: str, rng: Rng) -> None:
-    """Leave a reader with as many servers as the others can spare for a quorum, and let it read after their write."""
+    """Try to provoke a stale read, by putting `reader` into the largest minority that leaves the others a quorum."""
     members = rng.one_of(cluster.configurations(cluster.logs[reader], cluster.applied[reader]))
     side = [reader]
     for server in sorted(cluster.servers, key=lambda server: (cluster.states[server].role != "leader", rng.below(100))):
@@ -111,7 +122,10 @@ def cut_off_reader(cluster: AdapterCluster, reader: str, rng: Rng) -> None:
 
 
 def split_at_random(cluster: AdapterCluster, rng: Rng) -> None:
-    """Make some moves, and split the cluster, often between the servers that have some log and the others."""
+    """Execute some random events, and then partition the cluster.
+
+    One side often consists of the servers that store the whole log of a randomly chosen server.
+    """
     moves = TapePhase(cluster.setup, cluster.can, rng).write(rng.one_of(MOVES_BEFORE_SPLIT), is_focused=True)
     TapeInterpreter(cluster).play(Tape(cluster.setup).with_operations(moves))
     side = holders_of(cluster, cluster.logs[rng.one_of(cluster.servers)])

@@ -9,23 +9,24 @@ from raftproof.judging.adapter.coverage.inputs import InputCounts
 from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
-from raftproof.judging.adapter.suite.batch_kinds import SuitePart, SuspectedStall
+from raftproof.judging.adapter.suite.batch_kinds import SuitePart
+from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.suspicions import Suspect
 from raftproof.judging.findings.symptoms import DeviationKind
 from raftproof.judging.judgement import Deviation
 
 PLAYED_STEPS_PER_REQUEST = 40
-"""The budget counts this many steps in a kit as one request, because they take about as long."""
+"""When an adapter executes a random run by itself, this many steps take about as long as one request."""
 
 MIN_STEPS_PER_TAPE = 100
-"""Writing a tape takes about as long as this many steps. That dominates if a shallow bug ends most tapes at once."""
+"""The minimum cost of a random run, in steps. Generating the run takes this long even if it fails at once."""
 
 SuspicionStage = Literal["raised", "only slow", "confirmed", "dismissed", "unjudged"]
 
 
 class Knowledge(NamedTuple):
-    """The results of earlier iterations."""
+    """What the suite has found before a batch starts, so that the batch need not investigate it again."""
 
     suspects: frozenset[Suspect]
     """The reduced tapes whose suspicions the oracle has confirmed."""
@@ -40,7 +41,10 @@ class Knowledge(NamedTuple):
 
 
 class SuiteBatch(NamedTuple):
-    """`requests` is the batch's budget. Only tapes have a `corpus`. `deadline` is a value of `time.time()`."""
+    """Everything that a worker needs to execute one batch of test runs.
+
+    `requests` is the budget, and `deadline` is a value of `time.time()`. `corpus` is set only for random runs.
+    """
 
     part: SuitePart
     seed: int
@@ -116,8 +120,11 @@ class BatchResult:
         return self.requests + steps / PLAYED_STEPS_PER_REQUEST
 
     def add(self, later: "BatchResult") -> None:
-        """Add a later result of the same part. Numbers are added, and of any other values, the first is kept."""
-        for name in (each.name for each in fields(self)):
+        """Merge a later result of the same part into this one.
+
+        Counts are added, and sets and dicts are joined. For any other field, the first non-empty value is kept.
+        """
+        for name in (attribute.name for attribute in fields(self)):
             own, other = getattr(self, name), getattr(later, name)
             if type(own) in (int, Counter):
                 setattr(self, name, own + other)

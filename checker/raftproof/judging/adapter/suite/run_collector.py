@@ -23,23 +23,23 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     violation_symptom,
 )
 from raftproof.judging.adapter.suite.activity import statistics_of
-from raftproof.judging.adapter.suite.batch_kinds import SuspectedStall
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
+from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall, confirm_stall
 from raftproof.judging.adapter.suite.triage import MAX_VARIANTS
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 from raftproof.judging.trace.validator import TraceValidator
 
 MAX_LIVENESS_TESTS_PER_DEVIATION = 3
-"""For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""
+"""How many deviations of each kind in a batch get liveness tests. Even a safe deviation may block progress."""
 
 RECHECKS = 4
-"""For each known or shrunk finding, a batch keeps this many matching runs, to repeat them with fewer ingredients."""
+"""For each earlier finding, the number of similar runs that a batch keeps for `recheck_known_faults`."""
 
 REQUESTS_PER_PROGRESS = 500
 
 
 class CountingAdapter:
-    """Counts the requests to another adapter in a batch's result."""
+    """Wraps an adapter in order to count its requests, and to report progress regularly."""
 
     def __init__(self, adapter: Adapter, result: BatchResult, while_busy: Callable[[], None] | None) -> None:
         self._while_busy = while_busy
@@ -55,16 +55,16 @@ class CountingAdapter:
 
 
 class RunCollector:
-    """The state that all runs of a batch share.
+    """Collects the statistics and faults of all runs in a batch, and the schedules that are worth following up.
 
     Attributes:
         found_by: The part of the suite that gets the credit for the faults.
         has_violation: Whether a run has shown a violation that the baseline does not list.
-        rechecks: For each known or shrunk finding, some matching runs, each without one of its ingredients.
+        rechecks: For each earlier finding, simplified versions of some runs that resemble it.
         after_deviations: The liveness tests that test whether the deviations so far can stop the cluster.
         after_notes: Likewise, the liveness tests for each neglected duty that is not promised.
-        unsafe_starts: The simplest schedule and its rank, for each unsafe guard and the members with which it was
-            false.
+        unsafe_starts: The simplest schedules that end in an unsafe deviation, each with its rank. There is one for
+            each combination of guard, server and configuration.
         harmful_guards: The guards that were false in a run with a safety violation.
     """
 
@@ -87,7 +87,7 @@ class RunCollector:
         return self.batch.deadline is not None and time.time() > self.batch.deadline
 
     def may_go_on(self, cost: float) -> bool:
-        """Return whether the batch may begin another run, if it may use this many requests in total."""
+        """Return whether the batch may start another run. `cost` is the limit on its total number of requests."""
         is_done = self.result.is_silent or (self.batch.fail_fast and self.has_violation)
         return self.result.cost < cost and not is_done and not self.is_late()
 
@@ -95,24 +95,24 @@ class RunCollector:
         self.result.faults = [fault.reproduction(self.found_by) for alike in self._faults.values() for fault in alike]
 
     def is_new(self, fault: ObservedFault) -> bool:
-        """Return whether the baseline neither lists nor accepts a fault."""
+        """Return whether a fault must be reported, because the user's baseline does not cover it."""
         kind = fault.symptom.deviation
         return not (
             fault.pattern.find_match(self.batch.knowledge.known) or (kind and is_accepted(kind, self.batch.accepted))
         )
 
     def add_run(self, run: FinishedRun) -> None:
-        """Collect a run that was compared with the specification, and count it as one of its part."""
+        """Collect the faults of a fully checked run, and include the run in the batch's statistics."""
         self.result.runs += 1
         self.result.abandoned_runs += bool(run.cluster.abandoned_because)
         self.result.statistics += statistics_of(run.cluster)
         self.confirm_and_add(run)
 
     def confirm_and_add(self, run: FinishedRun) -> None:
-        """Collect a run that may have taken a shortcut: a short liveness test, or no comparison with the specification.
+        """Collect a run that was checked only quickly, and see to it that its violation is confirmed.
 
-        If such a run ends in a violation that may be new, it is repeated without the shortcut. A long liveness test is
-        expensive, so the suite first gathers the stalls of all batches.
+        A failed run that was not compared with the specification is replayed at once with all checks. Confirming a
+        stall is expensive, so stalls are saved for later, unless the user wants to stop at the first violation.
         """
         symptom = violation_symptom(run)
         if symptom is None or symptom.kind not in VIOLATIONS:
@@ -129,22 +129,19 @@ class RunCollector:
             self.add(run)
 
     def confirm_stalls(self, stalls: Iterable[SuspectedStall]) -> None:
-        """Repeat suspected stalls with the full patience, until one of them shows a new violation."""
+        """Replay suspected stalls with a long liveness test, until one of them turns out to be a new violation."""
         for stall in stalls:
             if self.has_violation or self.result.is_silent or self.is_late():
                 return
             self.found_by = stall.found_by
-            run = replay(self.adapter, stall.schedule)
-            self.add(run)
-            # A library that is only slow misses the short limit again.
-            if not (run.cluster.violation or replay(self.adapter, stall.schedule, "properties", patience=1).stall):
-                open_condition = (
-                    f"a cluster stalled in {stall.found_by}, but not in a replay; is the adapter deterministic?"
-                )
+            if open_condition := confirm_stall(self.adapter, stall, self.add):
                 self.result.open_conditions.setdefault("stall", open_condition)
 
     def add(self, run: FinishedRun, is_confirmed: bool = True) -> None:
-        """Count the steps of a run, and keep its new faults. A stall `is_confirmed` if it had the full patience."""
+        """Count the steps of a run, and keep its new faults.
+
+        Pass `is_confirmed=False` if the run's liveness test was a short one. A stall is then kept only as a suspect.
+        """
         self._add_steps(run)
         unsafe: set[str] = set()
         for fault in faults_in(run):
@@ -161,7 +158,10 @@ class RunCollector:
             self._add_new(fault, is_confirmed or symptom.kind != "stall")
 
     def add_with_rechecks(self, run: FinishedRun) -> None:
-        """Collect a replay, and each plainer run that shows a new fault. The replay does not count as a match."""
+        """Collect the new faults of a replayed finding, including those that appear in simplified versions of it.
+
+        Unlike `add`, this method does not count the run as another occurrence of a known finding.
+        """
         self._add_steps(run)
         for fault in new_faults_in(run, self.batch.accepted, self.batch.knowledge.known):
             self._add_new(fault, is_confirmed=True)
@@ -190,7 +190,10 @@ class RunCollector:
             self.rechecks[match].append(fault.schedules_without(match.needs))
 
     def _prepare_escalation(self, fault: ObservedFault, unsafe: set[str]) -> None:
-        """Keep the schedules that may turn a deviation into a violation. `unsafe` gathers the run's unsafe guards."""
+        """Remember the run up to a deviation, so that the batch can later try to extend it to a violation.
+
+        If the deviation is unsafe, its guard is added to `unsafe`, the set of such guards in this run.
+        """
         cluster, requirement = fault.run.cluster, fault.symptom.requirement
         self._escalated[fault.symptom] += 1
         if self._escalated[fault.symptom] <= MAX_LIVENESS_TESTS_PER_DEVIATION:
@@ -215,14 +218,21 @@ class RunCollector:
         self._note_unpromised(cluster)
 
     def _note_unpromised(self, cluster: AdapterCluster) -> None:
-        """Keep the first neglect of each duty that is not promised, but that a liveness test may need."""
+        """Plan liveness tests for duties that the library has skipped without having promised them.
+
+        Skipping such a duty is allowed, but it may still block progress. Only the first case of each duty is tested.
+        """
         for neglect in cluster.duties.neglects:
             name = neglect.duty.name
             if not neglect.is_promised and neglect.duty in LIVENESS_DUTIES and name not in self.after_notes:
                 self.after_notes[name] = liveness_tests_after(cluster, neglect.position + 1, name)
 
     def add_unsafe_start(self, guard: str, unsafe: set[str], cluster: AdapterCluster, length: int) -> None:
-        """Keep a run up to an unsafe deviation, unless it has all ingredients of a known violation of that guard."""
+        """Remember the first `length` events of a run as a starting point in the search for a safety violation.
+
+        These events end in an unsafe deviation from `guard`. They are not kept if we have a simpler starting point, or
+        if they would probably lead to a violation that has been found already.
+        """
         if cluster.setup.options.ticks:  # the search fires timers directly, which such a run does not allow
             return
         deviating = [cluster.start, *cluster.executed][length]
@@ -238,10 +248,10 @@ class RunCollector:
 
 
 def liveness_tests_after(cluster: AdapterCluster, length: int, requirement: str) -> list[Schedule]:
-    """Return the liveness tests that test whether a deviation in the first `length` events can stop the cluster.
+    """Return schedules that test whether the deviation in the run's first `length` events can stall the cluster.
 
-    Other servers make up for a neglected duty. So its liveness test has only a quorum that needs the negligent server,
-    and begins also just before the neglect, so that the duty can fall due again.
+    If a server has neglected a duty, other servers could make up for it. So two further schedules keep only a smallest
+    quorum with that server alive. One starts its liveness test just after the neglect, and the other just before it.
     """
     events = tuple(cluster.events[:length])
     schedules = [Schedule(cluster.setup, events, ())]

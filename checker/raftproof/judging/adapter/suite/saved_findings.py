@@ -43,11 +43,11 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
     runs.add_with_rechecks(run)
     # The file of a deviation names the action of its guard.
     deviations = (deviation for of_step in run.cluster.step_deviations.values() for deviation in of_step)
-    rules = {
+    requirements = {
         saved.requirement,
         *(deviation.guard for deviation in deviations if deviation.first.requirement == saved.requirement),
     }
-    same = [fault for fault in faults_in(run) if fault.symptom.requirement in rules]
+    same = [fault for fault in faults_in(run) if fault.symptom.requirement in requirements]
     is_neglected = any(
         neglect.duty.name == saved.requirement for neglect in run.cluster.duties.neglects
     )  # even unpromised

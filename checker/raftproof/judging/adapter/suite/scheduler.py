@@ -1,8 +1,8 @@
-"""The suite: test the adapter, then run batches of all parts within one budget, and add up their results.
+"""Run the whole test suite: check the adapter, divide the budget into batches, and add up their results.
 
-The batches run in iterations, and new failures are shrunk after each iteration. A batch sees the results of earlier
-iterations, but no results from its own iteration. The overall result is therefore the same with any number of workers,
-unless the suite ends early.
+Each iteration of the main loop runs several batches in parallel, and then shrinks the new failures. A batch sees only
+the results of earlier iterations. The overall result is therefore the same with any number of workers, unless the suite
+ends early.
 """
 
 import time
@@ -45,7 +45,7 @@ from raftproof.judging.adapter.suite.batch_kinds import (
     tape_parts,
 )
 from raftproof.judging.adapter.suite.batches import BatchRunner
-from raftproof.judging.adapter.suite.capability_checks import suspect_features
+from raftproof.judging.adapter.suite.capability_checks import needed_checks
 from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.saved_findings import EarlierFinding, replay_earlier_finding
@@ -61,7 +61,7 @@ Method = Literal["self-check", "scripts", "random", "ticks"]
 METHODS: tuple[Method, ...] = get_args(Method)
 
 REQUESTS = 900_000
-"""The default budget: for runs and liveness tests. A step in a kit counts as a part of a request."""
+"""The default budget, in requests to the adapter. A step that the adapter takes by itself counts as a fraction."""
 
 ITERATION_REQUESTS = (30_000, 60_000, 120_000)
 """The requests of the first iterations. A small first iteration shows shallow bugs soon."""
@@ -72,10 +72,10 @@ MAX_ITERATION_REQUESTS = 1_000_000
 
 BATCH_REQUESTS = 10_000
 TICKS_EVERY = 4
-"""The size of a batch of tapes. One in this many batches uses ticks, where steps are cheaper but do less."""
+"""One in this many batches of random runs uses the library's own timers. Its steps are cheaper, but do less."""
 
 MAX_HANGS = 3
-"""A tape that hangs ends only its batch. But each costs several timeouts, so the suite ends after this many."""
+"""The suite ends after the adapter has hung in this many batches, because each hang costs several timeouts."""
 
 SHRINKING_SHARE = 0.25
 MIN_SHRINKING_BUDGET = 15_000
@@ -88,7 +88,7 @@ MAX_SHRINK_REQUESTS = 40_000
 FAIL_FAST = "--fail-fast"
 
 SCRIPT_REQUESTS = 600
-"""For the liveness tests from the states of a script."""
+"""The budget for liveness tests from the states that a script has reached."""
 
 SCRIPT_BATCHES_PER_ITERATION = 4
 
@@ -110,7 +110,7 @@ class SuitePlan:
 
 @cache
 def adapter_of_worker(command: str, timeout: float, recording: CoverageRecording | None) -> AdapterProcess:
-    """Start one adapter in each worker. It ends with the worker, even if it hangs."""
+    """Return this worker's adapter process, starting it on the first call. It is stopped when the worker exits."""
     adapter = AdapterProcess(command, timeout, recording)
     BEFORE_WORKER_EXITS.append(adapter.release)
     return adapter
@@ -121,7 +121,7 @@ def run_in_worker(command: str, timeout: float, recording: CoverageRecording | N
 
 
 class AdapterSuite:
-    """Runs the suite. Its attributes are valid at any time, so also after KeyboardInterrupt.
+    """Runs all tests of an adapter. The attributes always hold the results so far, even after Ctrl-C.
 
     Attributes:
         questions: The answers of the self-check.
@@ -152,7 +152,9 @@ class AdapterSuite:
         suits = {str(part): part.generator(Rng(0)).could_write for part in self._tape_parts}
         self._corpora = {name: plan.corpus.restore(plan.setup, suits[name]) for name in suits}
         self._unused_tapes = [
-            tape for tape in plan.corpus.tapes if not any(each(tape.setup(plan.setup)) for each in suits.values())
+            tape
+            for tape in plan.corpus.tapes
+            if not any(is_suitable(tape.setup(plan.setup)) for is_suitable in suits.values())
         ]
         self.restored_features = sum(len(corpus.tapes) for corpus in self._corpora.values())
         self.entries: list[CheckedEntry] = []
@@ -172,7 +174,7 @@ class AdapterSuite:
 
     @property
     def corpus(self) -> SavedCorpus:
-        """The corpus for the next run."""
+        """The random runs that have reached rare states, in the form in which they are saved for the next run."""
         return to_saved(self._corpora.values(), self.plan.corpus.runs + 1, self._unused_tapes)
 
     def findings(self) -> list[Finding[Reproduction]]:
@@ -182,7 +184,7 @@ class AdapterSuite:
         return merge_findings(shrunk if has_answer else self.triage.reproductions)
 
     def run(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None = None) -> None:
-        """`checkpoint` gets the corpus after each iteration of tapes."""
+        """Run the suite. `checkpoint` is called regularly with the corpus of random runs, so that it can be saved."""
         try:
             if self.plan.baseline.known or self.plan.earlier:
                 self._replay_findings()
@@ -198,7 +200,7 @@ class AdapterSuite:
             self._confirm_last_stalls()
 
     def _confirm_last_stalls(self) -> None:
-        """If the suite has ended early, take a few more seconds to keep the stalls of its last iteration."""
+        """Confirm the stalls that were still only suspected when the suite ended early, so that they are reported."""
         for part in self.triage.stalls_to_confirm():
             self._progress(SuiteProgress("confirming the last stalls; Ctrl-C skips this"))
             batch = self._batch(ConfirmingPart(part.stalls[:1]), seed=0, requests=0)._replace(deadline=None)
@@ -254,13 +256,13 @@ class AdapterSuite:
     # Shrinking
 
     def _shrink_waiting_faults(self, tasks: Tasks, requests: int) -> bool:
-        """Shrink as many waiting faults as some requests pay for, and return whether there were any."""
+        """Shrink as many faults as a budget of `requests` allows, and return whether any fault was chosen."""
         chosen = [] if self.early_end else self.triage.choose_for_shrinking(requests // MIN_SHRINK_REQUESTS)
         self._shrink(tasks, chosen, requests)
         return bool(chosen)
 
     def _shrink_last_faults(self, tasks: Tasks) -> None:
-        """Spend the rest of the budget on the faults that still wait, and on the main schedules of the findings."""
+        """Use up the shrinking budget: first on unshrunk faults, and then on shortening each finding further."""
         while self._shrink_waiting_faults(tasks, self._left_for_shrinking // 2):
             pass
         if self.early_end == FAIL_FAST:
@@ -283,7 +285,7 @@ class AdapterSuite:
     # The plan
 
     def _iterations(self) -> Iterator[list[tuple[SuitePart, int]]]:
-        """Yield the parts of each iteration, with their budgets."""
+        """Plan the suite one iteration at a time. Each yielded list pairs the parts to run with their budgets."""
         plan = self.plan
         scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
         parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
@@ -299,11 +301,11 @@ class AdapterSuite:
             yield parts
             parts = []
         duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
-        if checks := suspect_features(self.capabilities.can, duty_counts):
+        if checks := needed_checks(self.capabilities.can, duty_counts):
             yield [(CapabilityPart(checks, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
 
     def _tape_batches(self, iteration: int) -> Iterator[tuple[SuitePart, int]]:
-        """Yield the batches of tapes for a iteration."""
+        """Yield the batches of random runs for one iteration, each with its share of the remaining budget."""
         budget = REQUESTS * self.plan.effort
         left = budget - self._spent
         tape_results = [result for result in self.results if isinstance(result.part, TapePart)]
@@ -346,7 +348,7 @@ class AdapterSuite:
             with closing(self._completed(tasks, batches)) as results:
                 for batch, result in results:
                     finished[batch.seed] = result
-                    self.results = earlier + [finished[each.seed] for each in batches if each.seed in finished]
+                    self.results = earlier + [finished[planned.seed] for planned in batches if planned.seed in finished]
                     self._report(result)
                     if self.early_end:
                         return
@@ -354,7 +356,7 @@ class AdapterSuite:
             self._add_up(len(earlier))
 
     def _add_up(self, first: int) -> None:
-        """Merge the results from a position on into the triage, the corpora, and earlier results of their part."""
+        """Merge the newest batch results, `self.results[first:]`, into the suite's faults, corpora and totals."""
         kept = self.results[:first]
         for result in self.results[first:]:
             self.triage.take_faults(result)
@@ -362,7 +364,7 @@ class AdapterSuite:
                 self._corpora[str(result.part)].merge(result.corpus)
                 result.corpus = None
             is_repeated = isinstance(result.part, TapePart | ShortScriptsPart | ConfirmingPart | ShrinkingPart)
-            earlier = next((each for each in kept if is_repeated and str(each.part) == str(result.part)), None)
+            earlier = next((total for total in kept if is_repeated and str(total.part) == str(result.part)), None)
             if earlier is None:
                 kept.append(result)
             else:
@@ -410,10 +412,10 @@ class AdapterSuite:
                 prefix = "finding: " if finding.kind in VIOLATIONS else ""
                 self._progress(SuiteProgress(prefix + finding.main.title, is_news=True))
         share = min(1, self._spent / (REQUESTS * self.plan.effort))
-        steps = sum(each.requests + each.played_steps for each in self.results)
+        steps = sum(done.requests + done.played_steps for done in self.results)
         stage = "shrinking the last findings" if share == 1 and result.shrunk else f"{share:.0%} of the budget"
         self._progress(SuiteProgress(f"{stage}: {steps:,} steps"))
-        if result.is_silent and (not result.hangs or sum(each.hangs for each in self.results) >= MAX_HANGS):
+        if result.is_silent and (not result.hangs or sum(done.hangs for done in self.results) >= MAX_HANGS):
             self.early_end = self.early_end or result.error or "the adapter did not respond in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
             self.early_end = self.early_end or FAIL_FAST

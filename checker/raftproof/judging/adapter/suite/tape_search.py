@@ -1,7 +1,8 @@
-"""A batch of random tapes. Python plays them under the oracle, unless the adapter can play them by itself.
+"""Execute a batch of random runs (tapes).
 
-In that case the oracle judges two kinds of tapes: the suspicious ones, and those with kinds of steps that it has not
-seen yet, because only the oracle notices a false guard or a neglected duty.
+Usually the judge sends each event as a request, and checks every step. Some adapters can play tapes by themselves,
+which is much faster but comes with only a few cheap checks. The judge then replays two kinds of tapes with all checks:
+those that the adapter finds suspicious, and those with kinds of steps that have not been fully checked yet.
 """
 
 import math
@@ -28,7 +29,7 @@ TAPES_PER_REQUEST = 50
 USUAL_TAPE_STEPS = 200
 
 MIN_FEATURES = 600
-"""A smaller corpus is not continued, or a short run would try only the few setups of its first tapes."""
+"""New tapes build on the corpus only once it has this size. Otherwise they would all share a few early setups."""
 
 JUDGED_SHARE = 0.2
 """The share of the budget for tapes that are judged although the kit has noticed nothing in them."""
@@ -37,20 +38,24 @@ JUDGING_CANDIDATES = 6
 
 SUSPICION_SHARE = 0.4
 FAMILIAR_SHARE = 0.2
-"""The shares of the budget for all suspicious tapes, and for those with one suspicion that resemble a confirmed tape.
-Until the library is rejected, the oracle judges every tape that resembles none."""
+"""The share of the budget, for each kind of suspicion, for tapes that resemble an already confirmed failure.
+
+SUSPICION_SHARE limits all suspicious tapes together. Until a violation is found, unfamiliar tapes are exempt from it.
+"""
 
 RARE_HITS = 10
-"""A state that tapes have reached this often gets a liveness test of its own half of the time."""
+"""After a state has been reached this many times, its chance of getting an extra liveness test is one half."""
 
 EXAGGERATIONS = 40
 EXAGGERATION_SHARE = 0.2
-"""A slow liveness test is often just short of a stall. So the first one in a batch gets this many variants, within this
-share of the budget."""
+"""The share of the budget for variants of a tape after which the cluster was slow to recover.
+
+Such a tape often comes close to a stall, so a batch tries up to EXAGGERATIONS variants of the first one.
+"""
 
 
 class TapeSearch:
-    """Writes, plays and judges the tapes of one batch."""
+    """Generates, executes and checks the random runs of one batch."""
 
     def __init__(self, runs: RunCollector, part: TapePart) -> None:
         self._runs = runs
@@ -81,7 +86,10 @@ class TapeSearch:
             self._result.corpus = self._corpus.news_since(self._earlier_corpus)
 
     def _budget(self) -> float:
-        """Return the requests for tapes. The search after unsafe deviations gets its share of the same batch."""
+        """Return the budget for random runs.
+
+        If there are unsafe deviations, a share is reserved to investigate them.
+        """
         return self._runs.batch.requests * (1 - SEARCH_SHARE if self._runs.unsafe_starts else 1)
 
     def _write(self) -> tuple[Tape, int]:
@@ -92,7 +100,11 @@ class TapeSearch:
         self._result.played_steps += steps
 
     def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[Sighting]]:
-        """Play a tape under the oracle. Return the run if it has a violation, and its features if it has none."""
+        """Play a tape with all checks, and collect its faults.
+
+        Returns `(run, [])` if the run has a violation, and otherwise `(None, features)` with the coverage features
+        reached.
+        """
         runs = self._runs
         size = len(tape.setup.members), len(tape.setup.spares)
         try:
@@ -115,7 +127,7 @@ class TapeSearch:
         return (run, []) if cluster.violation else (None, list(sightings.values()))
 
     def _play_under_oracle(self) -> None:
-        """Play one tape. Few tapes end in a rare state, so also test the liveness test from its rarest state."""
+        """Generate one tape and play it with all checks. Sometimes also test liveness from its rarest state."""
         corpus = self._corpus
         tape, since = self._write()
         _, sightings = self._judge(tape)
@@ -156,7 +168,10 @@ class TapeSearch:
         return bool(self._generator.sizes) and self._runs.may_go_on(math.inf)
 
     def _choose_for_oracle(self, kit: KitPlayer) -> Tape | None:
-        """Of a few tapes that continue an unjudged kind of step, return the one with the most such kinds per step."""
+        """Choose a tape to replay with all checks, or return None if every kind of step has been checked.
+
+        Among a few candidates, the winner is the tape with the most unchecked kinds of steps for its length.
+        """
         corpus, rng = self._corpus, self._runs.rng
         if not (unjudged := corpus.unjudged_inputs()):
             return None
@@ -177,12 +192,15 @@ class TapeSearch:
         self._waiting += [(tape, played) for tape, played in results if played.suspicion and not played.has_no_response]
 
     def _follow_up_all(self, kit: KitPlayer) -> None:
-        """Follow up the short tapes first. A hang ends the batch, so the kit's failures come last."""
+        """Investigate all suspicious tapes, shortest first.
+
+        Tapes that crashed or hung the adapter come last, because a hang ends the batch.
+        """
         while self._waiting or kit.failures:
             self._result.suspicions["raised"] += 1
             cost = self._result.cost
             if self._waiting:
-                self._waiting.sort(key=lambda each: each[0].length)
+                self._waiting.sort(key=lambda waiting: waiting[0].length)
                 tape, played = self._waiting.pop(0)
                 suspicion = played.suspicion
                 self._raised.add(suspicion)
@@ -204,7 +222,10 @@ class TapeSearch:
         return is_worth and runs.may_go_on(math.inf)
 
     def _follow_up(self, kit: KitPlayer, tape: Tape, played: PlayedTape) -> None:
-        """Have the oracle judge a suspicious tape as it is, because reducing it might lead to another bug."""
+        """Check whether a suspicious tape shows a real violation, and if so, simplify the tape.
+
+        The check comes first, because a simplified tape might show a different bug.
+        """
         [repeated] = kit.play([tape], FULL_PATIENCE, with_events=True)
         if played.down is None and repeated.suspicion != played.suspicion:
             self._add_open_condition(
@@ -226,14 +247,17 @@ class TapeSearch:
                 self._play(kit, [self._generator.exaggerate(tape)])
 
     def _reduce(self, kit: KitPlayer, tape: Tape, suspicion: str, fault: ObservedFault) -> None:
-        """Find out which ingredients a confirmed tape needs. For a new fault, the kit also shrinks the tape."""
+        """Find out which operations and options a failing tape needs, so that similar tapes can be recognised.
+
+        If the fault is new, the tape is also shrunk as far as possible.
+        """
         knowledge = self._runs.batch.knowledge
         reducer = TapeReducer(kit, tape, suspicion)
         reduced = reducer.reduce_ingredients()
         is_new = not fault.pattern.find_match([*knowledge.known, *knowledge.shrunk])
         if is_new:
             reduced = reducer.reduce_fully()
-        self._note_suspicious(each for other, each in reducer.by_products.items() if other not in self._raised)
+        self._note_suspicious(result for other, result in reducer.by_products.items() if other not in self._raised)
         if is_new or not suspect_of(reduced, suspicion).is_explained_by(self._suspects):
             # The reduction may have turned a stall into a liveness test that is only slow.
             [played] = kit.play([reduced], FULL_PATIENCE, with_events=True)
@@ -241,7 +265,7 @@ class TapeSearch:
             self._note_suspect(suspect_of(reduced if is_confirmed else tape, suspicion))
 
     def _confirm(self, tape: Tape, played: PlayedTape) -> ObservedFault | None:
-        """Replay the events of a suspicious tape under the oracle, and return the violation that ends the run."""
+        """Replay a suspicious tape's events with all checks. Return the violation that ends the run, or None."""
         schedule = played.schedule(tape)
         run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
         self._result.liveness_tests += played.down is not None
@@ -258,17 +282,20 @@ class TapeSearch:
         return fault
 
     def _explains_failure(self, fault: ObservedFault | None, is_hang: bool = False) -> bool:
-        """Return whether a replay accounts for a panic, crash or hang. A known violation may only hide it."""
+        """Return whether the `fault` found in a replay accounts for a panic, crash or hang in the original run.
+
+        A known violation of another kind does not, because it may have ended the replay before the failure could recur.
+        """
         if fault is None or fault.symptom.kind == "stall":
             return False
         return (fault.symptom.kind == "panic" and not is_hang) or self._runs.is_new(fault)
 
     def _trace_failure(self, failure: PlayFailure) -> None:
-        """Judge a tape that has ended or blocked the adapter. The kit cannot report its events, so Python plays it."""
+        """Investigate a tape that has crashed or hung the adapter, by playing it again one request at a time."""
         suspicion, error, tape = failure
         if tape is None:
             self._add_open_condition(
-                suspicion, f"{suspicion} when it plays several tapes, but with none of them alone: {error}"
+                suspicion, f"{suspicion} when it plays several runs, but with none of them alone: {error}"
             )
         elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
             run, _ = self._judge(tape)
@@ -289,9 +316,9 @@ class TapeSearch:
         self._suspects.add(suspect)
 
     def _add_open_condition(self, suspicion: str, text: str) -> None:
-        """Keep the run from being accepted, because something went wrong that no schedule shows."""
+        """Make the verdict inconclusive, because the adapter has failed in a way that cannot be reproduced."""
         self._result.open_conditions.setdefault(suspicion, text)
 
 
 def described(tape: Tape) -> str:
-    return f"the tape {tape.code.hex()} ({tape.setup}, seed {tape.setup.seed})"
+    return f"the random run {tape.code.hex()} ({tape.setup}, seed {tape.setup.seed})"

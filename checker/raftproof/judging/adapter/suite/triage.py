@@ -6,21 +6,22 @@ from typing import get_args
 
 from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, Signature
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
-from raftproof.judging.adapter.suite.batch_kinds import ConfirmingPart, SuspectedStall
+from raftproof.judging.adapter.suite.batch_kinds import ConfirmingPart
 from raftproof.judging.adapter.suite.results import BatchResult
+from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
 from raftproof.judging.findings.symptoms import VIOLATIONS, FaultClass
 
 MAX_VARIANTS = 4
-"""Of the runs with one symptom and cause, at most this many are shrunk, and at most this many wait for that."""
+"""The maximum number of runs to shrink for one symptom and cause. It also limits the runs that wait their turn."""
 
 
 def group_of(found: Reproduction) -> Hashable:
-    """Return what a report lists as one finding. It lists a deviation once, whatever the kinds of its steps."""
+    """Return a key that is equal for all runs that a report would list as the same finding."""
     return found.symptom.broad if found.symptom.kind == "deviation" else found.pattern.signature
 
 
 class FaultTriage:
-    """The faults that no baseline accepts.
+    """Keeps the faults that the baseline does not cover, and decides which of them to confirm and shrink.
 
     Attributes:
         shrunk: The runs that have been shrunk, as far as their budgets allowed.
@@ -37,9 +38,9 @@ class FaultTriage:
 
     @property
     def reproductions(self) -> list[Reproduction]:
-        """The shrunk runs, and the shortest run for each finding that has none.
+        """The runs to report: all shrunk runs, plus the shortest run of each finding that has not been shrunk.
 
-        A safety violation that lacks an ingredient of the shrunk ones may be another bug, so it is always included.
+        Every unshrunk safety violation is included too. It does not match any shrunk run, so it may be another bug.
         """
         shortest = {group_of(found): found for found in reversed(self.waiting)}
         for found in self.shrunk:
@@ -54,7 +55,7 @@ class FaultTriage:
         return tuple(found.pattern for found in self.shrunk if found.is_repeated)
 
     def take_faults(self, result: BatchResult) -> None:
-        """Move the faults out of the result of a batch."""
+        """Take over the faults of a finished batch, and drop duplicates. They are removed from `result`."""
         if result.shrunk:
             original, shrunk = result.shrunk
             self.shrunk = [*(found for found in self.shrunk if found != original), shrunk]
@@ -71,7 +72,10 @@ class FaultTriage:
         result.faults, result.suspected_stalls, result.shrunk = [], [], None
 
     def stalls_to_confirm(self) -> list[ConfirmingPart]:
-        """Group the suspected stalls. One that is already a finding is confirmed only to shrink a further variant."""
+        """Return the suspected stalls that are worth a long liveness test, grouped by symptom and cause.
+
+        A stall that is already a finding is skipped, unless we want another example of it to shrink.
+        """
         has_enough = {found.pattern.signature for found in self.waiting}
         has_enough |= {found.pattern.signature for found in self.shrunk if not self._wants_variant(found)}
         groups: dict[Signature, list[SuspectedStall]] = defaultdict(list)
@@ -81,7 +85,10 @@ class FaultTriage:
         return [ConfirmingPart(tuple(stalls)) for stalls in groups.values()]
 
     def choose_for_shrinking(self, most: int, only_violations: bool = False) -> list[Reproduction]:
-        """Choose at most one run of each finding: the most severe first, and new symptoms before new causes."""
+        """Choose up to `most` runs to shrink next, with at most one for each finding.
+
+        Findings that were chosen least often come first, then the most severe ones, and then those with a new symptom.
+        """
 
         def rank(found: Reproduction) -> tuple[int, int, bool, int]:
             severity = get_args(FaultClass).index(found.symptom.kind)

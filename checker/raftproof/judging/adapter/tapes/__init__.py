@@ -1,9 +1,13 @@
-"""Random schedules as *tapes*: lists of operations that are relative to the state of the cluster.
+"""Generate and execute random test runs, guided by coverage as in a fuzzer.
 
-An operation says "propose at the newest leader" or "deliver up to five messages", so any list of operations is a legal
-schedule, and a tape can be written, cut and extended without a cluster. docs/reference/tapes.md describes the format.
+A random run is stored as a *tape*: a list of operations such as "propose at the newest leader" or "deliver up to five
+messages". Operations are relative to the cluster's state, so every list is valid, and a tape can be generated, cut and
+extended without a cluster. See also docs/reference/tapes.md.
 
-- `operations` defines the format, and `interpreter` its meaning.
-- `generator` writes tapes. `features` describes the states that a tape reaches, and `corpus` keeps the rare ones.
-- `kits` lets an adapter play tapes in its own process, and `suspicions` selects the tapes that the oracle must judge.
+Read `operations` first: it defines the format.
+
+- `generator` creates tapes, and `interpreter` executes them.
+- `features` measures what a tape has covered, and `corpus` keeps the tapes that have covered something rare.
+- `kit_player` lets an adapter execute tapes by itself, and `suspicions` simplifies and compares those that seem to
+  fail.
 """

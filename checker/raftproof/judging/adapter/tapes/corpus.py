@@ -1,4 +1,7 @@
-"""The corpus: for each feature, a short tape that reaches it. New tapes continue from the rarest features."""
+"""Keep the random runs (tapes) that have reached rare states, so that new runs can continue from there.
+
+As in a fuzzer, this collection is called the corpus. It stores one short tape for each coverage feature.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable
@@ -28,19 +31,21 @@ MAX_SAVED_FEATURES = 25_000
 
 REPLACEMENT_HITS = 4
 REPLACEMENT_SLACK = 12
-"""At every fourth hit, a tape that is a few operations longer replaces a feature's tape. A feature hides details, so
-always continuing the same tape would never try the others."""
+"""Every fourth time that a feature is reached, a tape that is up to this much longer replaces the stored tape.
+
+Many states share a feature, and always continuing the same tape would explore only one of them.
+"""
 
 TOURNAMENT = 12
-"""The rarest of this many random features is continued."""
+"""The number of randomly chosen features among which `Corpus.draw` picks the rarest."""
 
 BASE_COST = 30
-"""The cost of a continuation and its liveness test, in operations of a prefix."""
+"""The fixed cost of extending a tape and testing liveness, in operations. The tape's own length is added to it."""
 
 
 @dataclass
 class Corpus:
-    """The features that tapes have reached.
+    """For each coverage feature seen so far, how often it was reached, and a short tape that reaches it.
 
     Attributes:
         hits: For each feature, the number of tapes that have reached it or were meant to continue from it.
@@ -57,7 +62,10 @@ class Corpus:
         return Corpus(self.hits.copy(), self.tapes.copy(), self.judged.copy())
 
     def add(self, tape: Tape, sightings: Iterable[Sighting], since: int = 0) -> None:
-        """Record the features of a tape. Those before the position `since` count as no hit."""
+        """Record the coverage features that a tape has reached.
+
+        The operations before position `since` were copied from an older tape, so their features are not counted again.
+        """
         for feature, position, events in sightings:
             kept = self.tapes.get(feature)
             slack = REPLACEMENT_SLACK if self.hits[feature] % REPLACEMENT_HITS == 0 and position >= since else 0
@@ -74,23 +82,30 @@ class Corpus:
                 self._families[feature % FAMILIES].append(feature)
 
     def draw(self, rng: Rng) -> Tape | None:
-        """Return a tape that ends in a rare feature. Each family is as likely, although their sizes differ widely."""
+        """Choose a tape to continue, preferring short tapes that end in rare states. Returns None if there are none.
+
+        Each family of features is equally likely, however many features it contains.
+        """
         if not self._families:
-            self._families = [[each for each in self.tapes if each % FAMILIES == family] for family in range(FAMILIES)]
+            self._families = [
+                [feature for feature in self.tapes if feature % FAMILIES == family] for family in range(FAMILIES)
+            ]
         if not (families := list(filter(None, self._families))):
             return None
         family = rng.one_of(families)
         candidates = [rng.one_of(family) for _ in range(TOURNAMENT)]
-        rarest = min(candidates, key=lambda each: (1 + self.hits[each]) * (BASE_COST + self.tapes[each].length))
+        rarest = min(
+            candidates, key=lambda feature: (1 + self.hits[feature]) * (BASE_COST + self.tapes[feature].length)
+        )
         self.hits[rarest] += 1
         return self.tapes[rarest]
 
     def unjudged_inputs(self) -> list[int]:
-        """Return the kinds of steps that only a kit has seen. A false guard depends on little more than these."""
+        """Return the features of the kinds of steps that have occurred, but have not been fully checked yet."""
         return [feature for feature in self.tapes if feature % FAMILIES == INPUTS and feature not in self.judged]
 
     def news_since(self, earlier: "Corpus") -> "Corpus":
-        """Return what this copy of a corpus has gained."""
+        """Return what has been added to this corpus since it was copied from `earlier`."""
         tapes = {feature: tape for feature, tape in self.tapes.items() if earlier.tapes.get(feature) is not tape}
         return Corpus(self.hits - earlier.hits, tapes, self.judged - earlier.judged)
 
@@ -105,7 +120,7 @@ class Corpus:
 
 
 class SavedTape(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A tape of the corpus, and the hits of each feature at which it ends."""
+    """A tape in the corpus file. `hits` counts how often each feature at the tape's end has been reached."""
 
     members: Annotated[int, msgspec.Meta(ge=1, le=MAX_SERVERS)]
     spares: Annotated[int, msgspec.Meta(ge=0, le=MAX_SERVERS)]
@@ -119,19 +134,19 @@ class SavedTape(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
             raise ValueError(f"expected a code of {OPERATION_BYTES} bytes for each operation")
 
     def setup(self, base: ClusterSetup) -> ClusterSetup:
-        """Return the tape's setup with the network of `base`."""
+        """Return the cluster setup for this tape. The kind of network is not saved, so it is taken from `base`."""
         return base.resized(self.members, self.spares)._replace(seed=self.seed, options=self.options)
 
 
 class SavedCorpus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The corpora of a suite. `runs` counts the runs of the suite that have added to them."""
+    """The content of the corpus file. `runs` counts how many runs of the suite have contributed to it."""
 
     format: str = FileKind.CORPUS.format
     runs: Annotated[int, msgspec.Meta(ge=0)] = 0
     tapes: tuple[SavedTape, ...] = ()
 
     def restore(self, base: ClusterSetup, suits: Callable[[ClusterSetup], bool]) -> Corpus:
-        """Return a corpus of the tapes whose setups suit this run. `base` has the run's network."""
+        """Build a corpus from the saved tapes whose setup `suits` accepts. `base` supplies the kind of network."""
         corpus = Corpus()
         for saved in self.tapes:
             if suits(setup := saved.setup(base)):
@@ -140,7 +155,10 @@ class SavedCorpus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def to_saved(corpora: Iterable[Corpus], runs: int, unused: Iterable[SavedTape] = ()) -> SavedCorpus:
-    """`unused` has the saved tapes that did not suit this run. They stay, because they may suit the next one."""
+    """Convert corpora to the format of the corpus file.
+
+    `unused` contains saved tapes that this run could not use. They are kept because a later run may be able to.
+    """
     hits: dict[Tape, dict[int, int]] = {}
     for corpus in corpora:
         for feature in sorted(corpus.tapes, key=corpus.hits.__getitem__)[:MAX_SAVED_FEATURES]:
@@ -153,12 +171,12 @@ def to_saved(corpora: Iterable[Corpus], runs: int, unused: Iterable[SavedTape] =
 
 
 def read_corpus(path: Path) -> SavedCorpus:
-    """Return an empty corpus if the file does not exist. Raises UsageError if it is unreadable, or FormatError."""
+    """Read a corpus file, or return an empty corpus if it does not exist. Raises UsageError or FormatError."""
     return read_saved(path, FileKind.CORPUS, SavedCorpus) if path.exists() else SavedCorpus()
 
 
 def write_corpus(saved: SavedCorpus, path: Path) -> None:
-    """Replace the file at once, so that a job that is killed keeps the work of earlier nights. Raises UsageError."""
+    """Write a corpus file atomically, so that killing the process cannot destroy the old one. Raises UsageError."""
     unfinished = path.with_name(f"{path.name}.new")
     write_file(unfinished, msgspec.json.encode(saved).decode() + "\n")
     try:

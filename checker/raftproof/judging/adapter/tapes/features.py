@@ -1,7 +1,9 @@
-"""*Features* are numbers that stand for abstract states and steps. The corpus keeps the tapes that reach rare ones.
+"""Measure which kinds of states and steps a random run has covered.
+
+As in libFuzzer, each unit of coverage is a number, called a feature. The corpus keeps the runs with rare features.
 
 Most bugs are a missing case in one server, or involve two servers that wait for each other. So there are five
-*families* of features, which the remainder of a feature's number tells apart:
+families of features, and a feature's number modulo 5 is its family:
 
 0. an input, the state in which it found its server, and the effects that it had;
 1. an input, and what its server did not know yet, such as a newer term or a newer configuration;
@@ -33,7 +35,10 @@ Count = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
 
 
 class Sighting(NamedTuple):
-    """A feature, the position of the operation that first reached it, and the events of that operation until then."""
+    """The point at which a tape first reached a coverage feature.
+
+    `position` is the index of the operation, and `events` is the number of events that it had executed by then.
+    """
 
     feature: Count
     position: Count
@@ -45,7 +50,7 @@ class Sighting(NamedTuple):
 
 
 class AbstractServer(NamedTuple):
-    """The part of a server's state that features use."""
+    """A summary of a server's state, from which coverage features are computed."""
 
     members: TraceConfiguration
     """The configuration that the server uses."""
@@ -74,7 +79,7 @@ def is_refusal(message: Message | None) -> bool:
 
 
 def play_with_features(cluster: AdapterCluster, tape: Tape, sightings: dict[int, Sighting]) -> tuple[str, ...] | None:
-    """Play a tape like `TapeInterpreter.play`, and add the first sighting of each feature to `sightings`."""
+    """Play a tape like `TapeInterpreter.play`, and record in `sightings` where each feature is first reached."""
     features = RunFeatures(cluster)
 
     def record(executed: Executed) -> None:
@@ -135,7 +140,7 @@ class RunFeatures:
             yield number_of(RELATIONS, (*statuses, len(blocked) == len(cluster.servers)))
 
     def _of_pairs(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
-        """Yield the relations of the event's server to the others, and its deviations in these relations."""
+        """Yield the features that compare the event's server with each other server, and those for its deviations."""
         server = executed.event.server
         guards = [deviation.guard for deviation in executed.deviations if not deviation.is_neglect]
         has_changed = self._cluster.states[server] != executed.before or executed.event.do == "compact"
@@ -163,7 +168,7 @@ class RunFeatures:
         return AbstractServer(members, applied, latest, local, ignorance)
 
     def _relations(self, server: str, other: str) -> Iterator[Hashable]:
-        """Yield what could keep a leader from updating another server, or a server from getting its vote."""
+        """Yield the facts about two servers that could hinder replication or an election, such as a log conflict."""
         cluster = self._cluster
         ours, theirs = cluster.states[server], cluster.states[other]
         we, they = self._servers[server], self._servers[other]
@@ -186,5 +191,5 @@ class RunFeatures:
             )
         if last_position(our_log) > last_position(their_log):
             yield terms, ours.role, theirs.role, ours.last > theirs.last, cluster.setup.options.pre_vote
-            views = (status_in(members, each) for members in (we.latest, they.latest) for each in (server, other))
+            views = (status_in(members, name) for members in (we.latest, they.latest) for name in (server, other))
             yield *views, we.committed == we.latest, len(they.latest.voters) % 2

@@ -1,10 +1,11 @@
-"""Write tapes by swarm testing: each phase of a tape uses a few kinds of moves heavily (Groce et al., ISSTA 2012).
+"""Generate random runs (tapes) by swarm testing (Groce et al., ISSTA 2012).
 
-Moves suppress each other. A restart empties the queue that a burst of writes was about to overflow, and a snapshot
-replaces the entries that were about to conflict. So a tape that uses everything a little reaches few extreme states.
+A tape is built from *moves*: a few operations that belong together, such as a partition followed by an election. Moves
+tend to undo each other. For example, a restart empties the queue that a burst of writes was about to overflow. A tape
+that used every move a little would therefore reach few extreme states, so each phase of a tape uses only a few kinds of
+moves, and uses them heavily.
 
-A *move* is a few operations that belong together, such as a partition and an election within it. The generator never
-sees a cluster, and no move exists for the sake of a particular bug.
+The generator never sees a cluster, and no move exists for the sake of a particular bug.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -41,10 +42,10 @@ FRESH_CHANCE = 0.3
 """The share of the tapes that do not continue a tape of the corpus."""
 
 POKE_CHANCE = 0.4
-"""The share of the other tapes that only give the server in the rare state one more input."""
+"""The chance that a tape from the corpus is extended by just one input, for the server of its last event."""
 
 DENSITIES = (0.15, 0.3, 0.5)
-"""A phase draws one of these as the chance that it enables a move."""
+"""The possible probabilities that a kind of move is enabled. Each phase of a tape picks one of them."""
 
 HEAVY_USE = 3
 """The factor for the frequency of some of the enabled moves."""
@@ -70,7 +71,7 @@ WHOLE_CLUSTER = 15
 
 
 def draw_options(base: ClusterOptions, can: Collection[str], declared: DeclaredOptions, rng: Rng) -> ClusterOptions:
-    """Draw the modes and the library options of a run. Options suppress each other too, so most keep their default."""
+    """Choose random options for a run. Most keep their defaults, because one option can mask the effect of another."""
     density = rng.one_of((0.0, 0.2, 0.3, 0.6))
     return replace(
         base,
@@ -86,7 +87,9 @@ def draw_options(base: ClusterOptions, can: Collection[str], declared: DeclaredO
 
 
 class TapeGenerator:
-    """Writes the tapes for one adapter. `base` sets the network and the use of ticks, and `members` the cluster size.
+    """Generates random runs (tapes) for one adapter.
+
+    `base` sets the kind of network and whether the library's own timers run. `members` fixes the initial cluster size.
 
     Attributes:
         sizes: The relative frequencies of members and spares. The caller deletes those that the adapter refuses.
@@ -103,7 +106,7 @@ class TapeGenerator:
                 self.sizes[size] = self.sizes.get(size, 0) + weight
 
     def could_write(self, setup: ClusterSetup) -> bool:
-        """Return whether a setup suits this generator. A saved tape may stem from another version of the adapter."""
+        """Return whether this generator could have chosen `setup`. A saved tape may be for an older adapter."""
         can, declared, options = self._capabilities.can, self._capabilities.options, setup.options
         return (
             (len(setup.members), len(setup.spares)) in self.sizes
@@ -114,7 +117,7 @@ class TapeGenerator:
         )
 
     def write(self, start: Tape | None) -> tuple[Tape, int]:
-        """Return a new tape, which often continues `start`, and the position of its first operation that is new."""
+        """Generate a tape, often by extending `start`. Return it with the position of its first new operation."""
         rng = self._rng
         if start is None or rng.chance(FRESH_CHANCE):
             size = list(self.sizes)[rng.weighted(list(self.sizes.values()))]
@@ -132,7 +135,7 @@ class TapeGenerator:
         return self.with_liveness_test(Tape(setup).with_operations(self._respect_leases(operations))), since
 
     def with_liveness_test(self, tape: Tape) -> Tape:
-        """Return a tape that continues with nothing but a liveness test."""
+        """Return the tape with a liveness test appended, sometimes preceded by a few last faults."""
         rng = self._rng
         down = rng.one_of((0, EVERYONE, EVERYONE, EVERYONE, rng.below(256)))
         liveness_test = TapeOperation(Do.RECOVER, rng.below(len(tape.setup.servers)), down, rng.below(2))
@@ -140,7 +143,7 @@ class TapeGenerator:
         return tape._replace(code=tape.code + ending.code)
 
     def exaggerate(self, tape: Tape) -> Tape:
-        """Return a tape in which some situation of another one lasts longer: time passes, or operations repeat."""
+        """Return a more extreme variant of a tape, by repeating some of its operations or letting more time pass."""
         rng, operations = self._rng, list(tape.operations())
         position = rng.below(len(operations))
         if tape.setup.options.ticks and rng.chance(0.5):
@@ -151,7 +154,10 @@ class TapeGenerator:
         return tape.with_operations(self._respect_leases(operations))
 
     def _warm_up(self, setup: ClusterSetup) -> Iterator[TapeOperation]:
-        """Most tapes begin with a healthy cluster, which may have a learner. By chance, that would take many steps."""
+        """Yield operations that usually elect a first leader, and sometimes add a learner.
+
+        Random operations would need many steps to get there.
+        """
         rng = self._rng
         settle = TapeOperation(Do.RUN, Selector.NEWEST_LEADER, MAX_RUN_EVENTS, 1)
         if rng.chance(0.7):
@@ -166,7 +172,10 @@ class TapeGenerator:
         return setup._replace(seed=rng.below(2**31), options=replace(options, pending_writes=has_pending_writes))
 
     def _mutate(self, tape: Tape) -> tuple[ClusterSetup, list[TapeOperation], int]:
-        """Sometimes change the options, or remove or insert operations. Removals shorten the corpus over time."""
+        """Randomly change a tape's options, remove or insert operations, or leave the tape as it is.
+
+        Returns the setup, the operations, and the position from which they count as new.
+        """
         rng = self._rng
         setup, operations = tape.setup, list(tape.operations())
         since = len(operations)
@@ -188,9 +197,10 @@ class TapeGenerator:
         return list(TapePhase(setup, self._capabilities.can, self._rng).write(moves, is_focused))
 
     def _last_events(self, setup: ClusterSetup) -> Iterator[TapeOperation]:
-        """Let servers forget something or time out just before the liveness test, because many stalls need that.
+        """Yield random crashes, compactions and timeouts to precede a liveness test, because many stalls need them.
 
-        A crash erases a leader's role and often its commit index, and a compaction the entries that others ask about.
+        A crash erases a leader's role and often its commit index. A compaction erases entries that other servers may
+        need.
         """
         rng = self._rng
         everyone = list(range(len(setup.servers)))
@@ -205,7 +215,10 @@ class TapeGenerator:
                 yield from (TapeOperation(kind, server) for server in rng.one_of((leader, one, everyone)))
 
     def _respect_leases(self, operations: list[TapeOperation]) -> list[TapeOperation]:
-        """Remove the reads after a pause, which breaks the bound on clock drift that a correct lease may rely on."""
+        """Remove all reads that follow a process pause, unless the library serves reads without a lease.
+
+        A pause breaks the bound on clock drift, so even a correct lease could then allow a stale read.
+        """
         pause = next((position for position, operation in enumerate(operations) if operation.kind == Do.PAUSE), None)
         if pause is None or "lease_free_reads" in self._capabilities.can:
             return operations
@@ -213,17 +226,17 @@ class TapeGenerator:
 
 
 class Move(NamedTuple):
-    """A way to write some operations. `rate` is its relative frequency in the phases that enable it."""
+    """A generator of a few related operations, such as a crash and a restart, and its relative frequency."""
 
     write: Callable[[], Iterator[TapeOperation]]
     rate: float
     is_possible: bool = True
     base_rate: float = 0
-    """This is added in every phase, because nothing would happen without writes, elections and changes."""
+    """A frequency that applies even if a phase has not enabled the move. Essential moves such as writes have one."""
 
 
 class TapePhase:
-    """Draws the parameters of one phase, and writes its moves."""
+    """Generates one section of a tape, with its own random mixture of requests and faults."""
 
     def __init__(self, setup: ClusterSetup, can: Collection[str], rng: Rng) -> None:
         self._setup = setup
@@ -244,7 +257,10 @@ class TapePhase:
         self._habit = rng.one_of(HABITS) if rng.chance(HABIT_CHANCE) else None
 
     def write(self, count: int, is_focused: bool) -> Iterator[TapeOperation]:
-        """Yield the operations of some moves. With `is_focused`, the first ones favour the last event's server."""
+        """Yield the operations of `count` random moves.
+
+        With `is_focused`, the first moves tend to target the server at which the previous event happened.
+        """
         options = self._setup.options
         for kind, has_effect in ((Do.STALL_MACHINES, options.lagging_apply), (Do.STALL_DISKS, options.pending_writes)):
             if has_effect and count and self._rng.chance(0.3 if is_focused else 0.6):
@@ -255,7 +271,10 @@ class TapePhase:
             yield from self._move(self._inputs_and_elections + self._faults, rates)
 
     def poke(self) -> Iterator[TapeOperation]:
-        """Give the last event's server any one input, because many bugs are a missing case. Then let it spread."""
+        """Send one random input to the server of the last event, and then deliver the resulting messages.
+
+        This finds bugs in which a server mishandles one kind of input in a rare state.
+        """
         options = self._setup.options
         kinds = [Do.PROPOSE, Do.TIMEOUT, Do.HEARTBEAT, Do.CRASH, Do.REPEAT]
         kinds += [kind for kind in (Do.READ, Do.COMPACT, Do.TRANSFER, Do.CHANGE) if kind.name.lower() in self._can]
@@ -323,20 +342,23 @@ class TapePhase:
         return self._rng.below(256)
 
     def _at(self, selector: Selector) -> int:
-        """Return a server byte that usually has the given selector."""
+        """Encode which server an operation targets. Sometimes use the server of the last event instead."""
         if self._focus_chance and self._rng.chance(self._focus_chance):
             selector = Selector.LATEST
         return selector + self._rng.below(self._servers)
 
     def _target(self) -> int:
-        """Return the server byte of a client's request."""
+        """Choose and encode the server that receives a client's request, which is usually a leader."""
         rng = self._rng
         if not rng.chance(self._at_leader_chance):
             return self._at(Selector.POSITION)
         return self._at(Selector.NEWEST_LEADER if rng.chance(0.8) else Selector.OLDEST_LEADER)
 
     def _separate(self, server: int, size: int, may_repeat: bool = True) -> TapeOperation:
-        """Return a partition with `size` servers on the side of a server, or for a size of 0, a bare quorum."""
+        """Return an operation that partitions the cluster, with `size` servers on the side of `server`.
+
+        A size of 0 stands for the smallest quorum.
+        """
         order = list(self._usual_order)
         if not (may_repeat and self._rng.chance(0.5)):
             order.sort(key=lambda _: self._byte())
@@ -361,7 +383,7 @@ class TapePhase:
         return TapeOperation(Do.TICK, 0, 1 + self._rng.below(most), self._rng.one_of((0, self._byte())))
 
     def _maybe_drop_all(self) -> Iterator[TapeOperation]:
-        """Otherwise the messages that a fault has held back arrive late."""
+        """Usually drop all messages in flight. If they are kept, they may arrive late."""
         if self._rng.chance(0.7):
             yield TapeOperation(Do.DROP, 0, EVERYONE)
 
@@ -404,7 +426,7 @@ class TapePhase:
     # Elections
 
     def _elect(self) -> Iterator[TapeOperation]:
-        """Let a server campaign, often within a bare quorum, which leaves the most servers behind."""
+        """Let a server campaign, often with only a smallest quorum reachable, so that the others fall behind."""
         rng = self._rng
         candidate = self._at(Selector.NON_LEADER)
         if rng.chance(0.6):
@@ -419,7 +441,7 @@ class TapePhase:
             yield from self._short_term()
 
     def _short_term(self) -> Iterator[TapeOperation]:
-        """Elect a server, give it a request, and let its entries reach few others. Figure 8 has four such terms."""
+        """Elect a leader whose entries reach only a few servers, as happens repeatedly in Figure 8 of the paper."""
         rng = self._rng
         candidate = self._at(Selector.POSITION)
         yield TapeOperation(Do.DROP, 0, EVERYONE)
@@ -484,7 +506,7 @@ class TapePhase:
             yield from self._inputs(Do.READ) if "read" in self._can and self._rng.chance(0.5) else ()
 
     def _slow_down(self, kind: Do) -> Iterator[TapeOperation]:
-        """Choose the servers for a fault that lasts: often one server, so that a quorum goes on."""
+        """Start a lasting fault, such as a hanging disk. It often affects only one server, so that a quorum remains."""
         rng = self._rng
         others, has_selected = rng.one_of(((0, 0), (0, 1), (0, 1), (self._byte(), 1), (EVERYONE, 0), (EVERYONE, 0)))
         yield TapeOperation(
@@ -549,7 +571,7 @@ class TapePhase:
         yield TapeOperation(Do.DROP, caller, rng.one_of((EVERYONE, self._byte())), FAILS_CALLS)
 
     def _shuffle(self) -> Iterator[TapeOperation]:
-        """Deliver waiting messages in any order, often after a burst of writes, so that all followers differ."""
+        """Deliver messages in random order, often after a burst of writes, so that the followers' logs differ."""
         rng = self._rng
         deliveries = rng.one_of((1, 1, 2, 4))
         if rng.chance(0.4):

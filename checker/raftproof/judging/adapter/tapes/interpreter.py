@@ -1,4 +1,4 @@
-"""The meaning of a tape. It serves every adapter, and the interpreters in the kits must produce the same events.
+"""Execute a random run (a tape) on any adapter's cluster. The Go and Rust kits must produce the same events.
 
 An operation that is not possible now, or that the adapter does not support, does nothing.
 """
@@ -97,7 +97,7 @@ class TapeInterpreter:
         return servers[first:] + servers[:first]
 
     def _select(self, selector: int) -> str:
-        """Return the server of an operation. It is inactive only if all servers are."""
+        """Decode which server an operation targets. Crashed and paused servers are avoided if possible."""
         cluster = self._cluster
         active = list(filter(self._is_active, self._rotation(selector))) or [cluster.servers[0]]
         fitting = []
@@ -112,14 +112,16 @@ class TapeInterpreter:
                 fitting = [executed.event.server for executed in cluster.executed[-1:]]
                 fitting = list(filter(self._is_active, fitting))
             case Selector.BUSY:
-                fitting = [each for each in active if cluster.pending[each] or cluster.has_unapplied_entries(each)]
+                fitting = [
+                    server for server in active if cluster.pending[server] or cluster.has_unapplied_entries(server)
+                ]
         return (fitting or active)[0]
 
     def _servers_in(self, bits: int) -> list[str]:
         return [server for position, server in enumerate(self._cluster.servers) if bits >> position % 8 & 1]
 
     def _group(self, server: str, bits: int, flags: int) -> set[str]:
-        """Return a set of servers. With an odd `flags`, it also contains the selected server."""
+        """Decode the bit mask `bits` into a set of servers. If bit 0 of `flags` is set, `server` is included too."""
         return {*self._servers_in(bits), *([server] if flags & 1 else [])}
 
     def _members_of(self, server: str) -> TraceConfiguration:
@@ -164,20 +166,23 @@ class TapeInterpreter:
     # Requests with arguments
 
     def _member(self, server: str, choice: int) -> str:
-        """Return the member that a request is about: see `ITSELF` and `NEWCOMER`."""
+        """Decode which member a transfer or membership change is about; see `ITSELF` and `NEWCOMER`."""
         servers = self._cluster.servers
         if choice < ITSELF:
             return servers[choice % len(servers)]
         members = self._members_of(server)
-        learners = [each for each in servers if each in members.learners]
-        outsiders = [each for each in servers if not members.is_voter(each)]
+        learners = [member for member in servers if member in members.learners]
+        outsiders = [other for other in servers if not members.is_voter(other)]
         return [*learners, *outsiders, server][0] if choice >= NEWCOMER else server
 
     def _transfer(self, server: str, successor: int, _: int) -> None:
         self._request("transfer", server, member=self._member(server, successor))
 
     def _change(self, server: str, choice: int, second: int) -> None:
-        """Request one of the two changes that a member's present status allows, but keep the last voter."""
+        """Ask `server` to add, promote, demote or remove a member. The last voter is never changed.
+
+        The member's current status allows two kinds of change, and bit 0 of `second` chooses between them.
+        """
         members, member = self._members_of(server), self._member(server, choice)
         targets: tuple[Membership, Membership] = ("voter", "learner")
         if members.is_voter(member):
@@ -188,24 +193,24 @@ class TapeInterpreter:
             self._request("change", server, member=member, to=targets[second & 1 and "learners" in self._cluster.can])
 
     def _change_voters(self, server: str, bits: int, _: int) -> None:
-        """Remove the voters of a set, and add its other servers."""
+        """Request a joint change for the servers in the mask `bits`: voters are removed, and the others are added."""
         voters, moved = self._members_of(server).voters, self._servers_in(bits)
         if moved and set(moved) != voters:
             add = tuple(member for member in moved if member not in voters)
             self._request("change_voters", server, add=add, remove=tuple(filter(voters.__contains__, moved)))
 
     def _restart(self, _: str, bits: int, __: int) -> None:
-        """Restart the crashed servers of a set, and resume its paused servers."""
+        """Restart or resume each crashed or paused server in the bit mask `bits`."""
         for server in self._servers_in(bits):
             self._request("resume" if server in self._cluster.paused else "restart", server)
 
     # Progress
 
     def _run(self, leader: str, limit: int, options: int) -> None:
-        """Complete writes, apply entries and deliver messages in order, for at most `limit` events.
+        """Let the cluster work normally until it is quiet, or for at most `limit` events.
 
-        `options` contains the milestones at which to stop. Its lowest two bits allow that many heartbeats of the
-        selected leader, because some libraries replicate only then.
+        `options` is a bit field. Its `Milestone` bits stop the run early, for example at an election. Its lowest two
+        bits are the number of heartbeats that `leader` may send, because some libraries replicate only at a heartbeat.
         """
         cluster = self._cluster
         heartbeats = options & 0x03
@@ -222,7 +227,10 @@ class TapeInterpreter:
             quiet = 0 if self._has_changed else quiet + 1
 
     def _advance(self, waiting_machines: set[str]) -> bool:
-        """Execute the next event that no fault prevents. A machine that applies nothing joins `waiting_machines`."""
+        """Complete one write, apply entries or deliver one message, and return whether any of these was possible.
+
+        A server that is asked to apply entries but applies none is added to `waiting_machines`, and not asked again.
+        """
         cluster = self._cluster
         for server in filter(self._is_active, cluster.servers):
             if cluster.pending[server]:
@@ -242,19 +250,22 @@ class TapeInterpreter:
         return not is_held and self._is_active(message.to)
 
     def _has_straggler(self, leader: str) -> bool:
-        """Return whether a server leads, and reaches a member that has not committed the leader's whole log."""
+        """Return whether `leader` is in office and can reach a member that has not yet committed its whole log."""
         cluster = self._cluster
         if not self._leads(leader):
             return False
         members = self._members_of(leader)
-        reached = (each for each in cluster.servers if self._is_active(each) and (leader, each) not in self._cut)
-        followers = (each for each in reached if members.is_voter(each) or each in members.learners)
+        reached = (
+            server for server in cluster.servers if self._is_active(server) and (leader, server) not in self._cut
+        )
+        followers = (server for server in reached if members.is_voter(server) or server in members.learners)
         return any(cluster.states[follower].commit < cluster.states[leader].last for follower in followers)
 
     def _campaign(self, server: str, attempts: int, only_if_leaderless: int) -> None:
-        """Fire a server's election timer up to four times, and stop at the moment when it leads.
+        """Try to elect a server, by firing its election timer up to four times.
 
-        With ticks, let as many election timeouts pass instead, until any server is elected.
+        If the library's own timers run, up to four election timeouts pass on all clocks instead, and any server may
+        win.
         """
         cluster = self._cluster
         if only_if_leaderless & 1 and any(map(self._leads, cluster.servers)):
@@ -274,17 +285,20 @@ class TapeInterpreter:
             if not self._leads(server) and self._request("timeout", server) and not self._leads(server):
                 self._run(server, MAX_RUN_EVENTS, Milestone.ELECTION)
 
-    def _tick(self, _: str, rounds: int, fast: int) -> None:
-        """Let all clocks tick for some rounds. The clocks of the set `fast` tick again whenever their drift allows."""
+    def _tick(self, _: str, ticks: int, fast: int) -> None:
+        """Advance all clocks by `ticks`. The servers in the mask `fast` get as many extra ticks as the drift allows."""
         clocks = self._cluster.clocks
         fast_servers = self._servers_in(fast)
-        for _round in range(rounds if self._cluster.setup.options.ticks else 0):
+        for _tick in range(ticks if self._cluster.setup.options.ticks else 0):
             self._tick_clocks(list(clocks.order), 0)
             if any(server not in fast_servers for server in clocks.order):
                 self._tick_clocks([server for server in clocks.order if server in fast_servers], 0)
 
     def _tick_clocks(self, servers: Sequence[str], milestones: int) -> bool:
-        """Tick some clocks, with a RUN after each. Return whether a milestone has ended this early."""
+        """Advance each server's clock by one tick, and deliver the resulting messages.
+
+        Stops early and returns True if one of the `milestones` is reached, such as an election.
+        """
         for server in servers:
             if self._request("tick", server):
                 if not self._milestones & milestones:
@@ -307,9 +321,10 @@ class TapeInterpreter:
         return [message for message in messages.sent if message.to == server and messages.may_arrive(message)]
 
     def _repeat(self, server: str, type_choice: int, age: int) -> None:
-        """Deliver an old message. Its type is chosen first, so that rare types are as likely as others.
+        """Deliver an earlier message to `server`, late or for a second time.
 
-        Both choices count backwards: from the type that has appeared last, and from the newest message of that type.
+        `type_choice` first selects a message type, so that rare types are as likely as common ones. `age` then selects
+        a message of that type. For both, 0 means the most recent.
         """
         by_type: dict[object, list[Message]] = {}
         for message in self._inbox(server):
@@ -331,7 +346,10 @@ class TapeInterpreter:
                     self._arrive(message)
 
     def _drop(self, server: str, bits: int, flags: int) -> None:
-        """Lose the waiting messages to a group. With bit 1 of `flags`, the server's calls to the group fail, too."""
+        """Drop the messages in flight to a group of servers.
+
+        With `FAILS_CALLS`, calls from `server` to them fail too.
+        """
         group, waiting = self._group(server, bits, flags), self._cluster.messages.waiting
         waiting[:] = [message for message in waiting if message.to not in group]
         for member in sorted(group - {server}) if flags & FAILS_CALLS else ():
@@ -340,10 +358,10 @@ class TapeInterpreter:
     # Faults
 
     def _partition(self, server: str, preferred: int, size: int) -> None:
-        """Heal all links, and then separate one side from the other servers.
+        """Replace all network faults with a partition into two sides.
 
-        The side begins with the selected server, and takes the `preferred` servers first. It has `size` servers, or for
-        a size of 0, just enough voters for a quorum.
+        One side contains `server`, and is filled up to `size` servers, starting with those in the bit mask `preferred`.
+        A size of 0 stands for the smallest quorum.
         """
         servers, members = self._cluster.servers, self._members_of(server)
         size %= 16
@@ -354,7 +372,10 @@ class TapeInterpreter:
         self._cut = {(sender, to) for sender, to in permutations(servers, 2) if (sender in side) != (to in side)}
 
     def _cut_links(self, server: str, bits: int, directions: int) -> None:
-        """Also cut the links from a server to a set (bit 0 of `directions`), and those back (bit 1)."""
+        """Cut the links between `server` and the servers in the mask `bits`, in addition to those already cut.
+
+        Bit 0 of `directions` cuts the outgoing links, and bit 1 cuts the incoming links.
+        """
         for other in self._servers_in(bits):
             if other != server and directions & 1:
                 self._cut.add((server, other))
@@ -362,7 +383,7 @@ class TapeInterpreter:
                 self._cut.add((other, server))
 
     def _hold(self, _: str, low: int, high: int) -> None:
-        """Keep the messages of some types waiting."""
+        """Delay all messages of certain types. `low` and `high` are the two bytes of a mask over `MESSAGE_TYPES`."""
         self._held_types = [kind for bit, kind in enumerate(MESSAGE_TYPES) if (high << 8 | low) >> bit & 1]
         if Other in self._held_types:  # a bit of its own would change the meaning of saved tapes
             self._held_types = [*self._held_types, Fetch]
@@ -374,19 +395,24 @@ class TapeInterpreter:
         self._cluster.lagging = self._group(server, bits, flags)
 
     def _hear_leader(self, server: str, bits: int, flags: int) -> None:
-        """Tell a group, with each vote request, that it has heard from a leader recently."""
+        """Make a group of servers handle vote requests as if they had just heard from a leader."""
         self._hearing = self._group(server, bits, flags)
 
     def _crash_within(self, _: str, effects: int, skipped: int) -> None:
-        """Skip some steps, and let the server of the next step crash after some effects."""
+        """Schedule a crash in the middle of a later step.
+
+        The next `skipped` steps run normally. `effects` selects how many writes and messages the following step
+        completes.
+        """
         if "crash_after" in self._cluster.can:
             self._crash_after, self._crash_countdown = effects % CRASH_POINTS, 1 + skipped
 
     def _recover(self, operation: TapeOperation) -> tuple[str, ...]:
-        """End the tape. Leave as many servers of a set down as Raft allows, beginning at the operation's position.
+        """Choose the servers that stay down in the final liveness test.
 
-        With an odd last byte, those with the best logs go first. If the set has all servers, prefer a choice that makes
-        an election hard; only the kits lack this preference.
+        The candidates are in the bit mask `operation.x`, and as many are chosen as still leaves a quorum. If
+        `operation.y` is odd, those with the newest logs are chosen first. If all servers are candidates, we prefer a
+        choice that makes the election hard, which the Go and Rust kits do not.
         """
         cluster = self._cluster
         if operation.x == EVERYONE and (blocked := find_blocked_set(cluster)):

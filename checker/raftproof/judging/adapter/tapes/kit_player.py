@@ -1,7 +1,7 @@
-"""The request "play", with which an adapter plays tapes in its own process, without a round trip for each step.
+"""Let an adapter execute whole random runs (tapes) by itself, which saves a round trip for each step.
 
-A kit watches a tape only with cheap monitors, and with a simplified liveness test. What they notice is a *suspicion*,
-which becomes a finding only if the oracle confirms it.
+The adapter's kit applies only cheap checks and a simplified liveness test. A failure that it reports is therefore only
+a *suspicion*, which becomes a finding if a replay with all checks confirms it.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,7 +23,7 @@ HANG = "the adapter does not respond"
 
 
 class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a kit reports of one tape.
+    """The result of a tape that the adapter has executed by itself.
 
     Attributes:
         steps: The number of events, including those of the liveness test.
@@ -54,7 +54,10 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return self.suspicion in (CRASH, HANG)
 
     def schedule(self, tape: Tape) -> Schedule:
-        """Return the events for the oracle, which runs its own liveness test instead of one that has stalled."""
+        """Return a schedule with which the judge can replay this run.
+
+        If the kit's liveness test has stalled, its events are omitted, because the judge runs its own test.
+        """
         return Schedule(tape.setup, self.events if self.down is None else self.events[: self.recovery_start], self.down)
 
 
@@ -65,7 +68,7 @@ class PlayResponse(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class PlayFailure(NamedTuple):
-    """A request that has left no response. `tape` is None if none of its tapes does that alone."""
+    """A crash or hang of the adapter while it played tapes. `tape` is None if no single tape reproduces it."""
 
     suspicion: str
     error: str
@@ -73,7 +76,7 @@ class PlayFailure(NamedTuple):
 
 
 class KitPlayer:
-    """Sends tapes to an adapter that has the capability "play", and passes the number of their steps to `on_steps`.
+    """Asks an adapter to execute tapes by itself. `on_steps` is called with the number of steps in each tape.
 
     Attributes:
         failures: The crashes and hangs of all requests. The caller removes those that it has dealt with.
@@ -85,10 +88,11 @@ class KitPlayer:
         self._on_steps = on_steps
 
     def play(self, tapes: Sequence[Tape], patience: int = 1, with_events: bool = False) -> list[PlayedTape]:
-        """Play tapes. `patience` multiplies the rounds of their liveness tests. Raises AdapterError.
+        """Play tapes, and return their results. Raises AdapterError if the response is invalid.
 
-        If the process ends or hangs, the tapes are played one by one in new processes, which shows the guilty tape. The
-        results end at a tape that hangs, because each further one might take as long.
+        `patience` multiplies the time limit of the liveness tests. If the adapter crashes or hangs, the tapes are
+        retried one by one to find the culprit. No further tapes are tried after a hang, because each might cost another
+        timeout.
         """
         try:
             return self._ask(tapes, patience, with_events)
@@ -115,7 +119,7 @@ class KitPlayer:
         except msgspec.ValidationError as error:
             raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to play: {error}") from error
         if len(played) != len(tapes):
-            raise AdapterError(f"{self._adapter.name}: invalid response to play: expected a result for each tape")
+            raise AdapterError(f"{self._adapter.name}: invalid response to play: expected a result for each run")
         for tape, result in zip(tapes, played, strict=True):
             if strangers := named_servers(result) - {*tape.setup.servers, None}:
                 raise AdapterError(
@@ -131,6 +135,6 @@ def named_servers(played: PlayedTape) -> set[str | None]:
 
 
 def request_for(tape: Tape) -> dict[str, Any]:
-    """Return the fields of "begin" for a tape, with its operations and, if the user has chosen one, its network."""
+    """Encode a tape for the request "play": its cluster setup, its operations and, if chosen, its network."""
     request = tape.setup.request() | {"operations": tape.code.hex()}
     return request | {"network": tape.setup.network.value} if tape.setup.network else request

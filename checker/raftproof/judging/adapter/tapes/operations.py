@@ -17,8 +17,11 @@ FAILS_CALLS = 0x02
 
 ITSELF = 128
 NEWCOMER = 192
-"""A transfer or a change names a member by its position. From ITSELF on, it means the selected server, and from
-NEWCOMER on, the first learner or else the first server that is no member."""
+"""Special values for the byte that names the member in a transfer or a membership change.
+
+A value below ITSELF is a server's position. A value below NEWCOMER means the server that receives the request. Any
+higher value means the first learner or, if there is none, the first non-member.
+"""
 
 
 class OperationKind(IntEnum):
@@ -68,9 +71,10 @@ class OperationKind(IntEnum):
 
 
 class Selector(IntEnum):
-    """How an operation selects its server: the upper half of its second byte.
+    """The ways in which an operation can select its server, stored in the upper four bits of its second byte.
 
-    The lower half is a position. The search begins there, and takes the first active server if no server fits.
+    The lower four bits give the position at which the search for such a server starts. If there is none, the first
+    running server is used.
     """
 
     POSITION = 0x00
@@ -84,7 +88,7 @@ class Selector(IntEnum):
 
 
 class Milestone(IntEnum):
-    """The changes in a server after which RUN can stop early. They are bits of its last byte."""
+    """The kinds of progress at which a RUN operation can stop early, as bit flags for its last byte."""
 
     ELECTION = 0x10
     APPEND = 0x20
@@ -99,7 +103,7 @@ MESSAGE_TYPES = (
 
 
 class TapeOperation(NamedTuple):
-    """Four bytes: an `OperationKind`, a `Selector` plus a position, and two arguments."""
+    """One operation of a tape, in four bytes: what to do, which server does it, and two arguments."""
 
     kind: int
     server: int = 0
@@ -111,7 +115,7 @@ class TapeOperation(NamedTuple):
 
 
 class Tape(NamedTuple):
-    """A whole run: its setup, and its operations as bytes."""
+    """A random test run: the initial cluster, and a list of operations encoded as bytes."""
 
     setup: ClusterSetup
     code: bytes = b""
@@ -127,7 +131,7 @@ class Tape(NamedTuple):
         return Tape(self.setup, b"".join(map(bytes, operations)))
 
     def prefix(self, position: int, events: int) -> "Tape":
-        """Return the tape up to the operation at a position. If that is a RUN, it stops after this number of events."""
+        """Return the tape cut off after the operation at `position`. A final RUN is limited to `events` events."""
         code = bytearray(self.code[: OPERATION_BYTES * (position + 1)])
         if code and code[-OPERATION_BYTES] == OperationKind.RUN:
             code[-2] = min(events, code[-2])

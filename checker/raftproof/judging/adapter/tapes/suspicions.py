@@ -1,9 +1,9 @@
-"""Choose the suspicious tapes that the oracle judges, so that a frequent bug cannot hide a rare one.
+"""Simplify and compare suspicious tapes, so that a frequent bug cannot hide a rare one.
 
-A frequent bug raises thousands of suspicions, but the oracle can replay only a few hundred. So the kit first reduces a
-suspicious tape to the *ingredients* that its suspicion needs, such as a restart or an option. A later tape with the
-same suspicion that lacks one of them probably shows another bug, and goes first. Some of the other tapes are reduced
-too, because a tape may contain the ingredients of a known bug without needing them.
+A frequent bug makes thousands of tapes fail, but we can replay only a few hundred with all checks. So we find out which
+ingredients a failure needs, such as a restart or an option. If a later tape fails in the same way without one of them,
+it probably shows another bug, and gets priority. Some of the other tapes are examined too, because they may contain
+those ingredients by coincidence.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,13 +26,13 @@ INGREDIENTS: Mapping[int, str] = {
     **{kind: kind.name for kind in (Do.CRASH, Do.CRASH_WITHIN, Do.CHECK_QUORUM, Do.HEAR_LEADER)},
     **dict.fromkeys((Do.REPEAT, Do.REPLAY), "old messages"),
 }
-"""The other operations are in nearly every tape, or can replace each other."""
+"""The operations that help to tell bugs apart. The others occur in nearly every tape, or are interchangeable."""
 
 MAX_REDUCTION_STEPS = 40_000
 
 
 class Suspect(NamedTuple):
-    """A suspicion, and the ingredients of a tape that has raised it."""
+    """A failure that a kit has reported, with the notable operations and options of the tape that caused it."""
 
     suspicion: str
     ingredients: frozenset[str]
@@ -58,7 +58,7 @@ def suspect_of(tape: Tape, suspicion: str) -> Suspect:
 
 
 class TapeReducer:
-    """Removes modes, options and operations from a tape for as long as the kit raises the same suspicion.
+    """Simplifies a failing tape, by removing options and operations as long as it fails in the same way.
 
     Attributes:
         by_products: For each other suspicion that an attempt has raised, the last such tape and its result.
@@ -72,15 +72,15 @@ class TapeReducer:
         self._steps = 0
 
     def reduce_ingredients(self) -> Tape:
-        """Remove whole ingredients, which takes few attempts."""
+        """Simplify the tape quickly, by trying to remove each option and each whole kind of operation."""
         with suppress(LimitReachedError):
             for mode in ("pending_writes", "lagging_apply", "pre_vote"):
                 if getattr(self._best.setup.options, mode):
                     self._try_options(**{mode: False})
             for option in self._best.setup.options.library:
-                self._try_options(library=tuple(each for each in self._best.setup.options.library if each != option))
+                self._try_options(library=tuple(other for other in self._best.setup.options.library if other != option))
             for ingredient in dict.fromkeys(INGREDIENTS.values()):
-                kept = [each for each in self._best.operations() if ingredient_of(each) != ingredient]
+                kept = [operation for operation in self._best.operations() if ingredient_of(operation) != ingredient]
                 if len(kept) < self._best.length:
                     self._try_operations(kept)
         return self._best

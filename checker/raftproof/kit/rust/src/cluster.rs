@@ -118,7 +118,8 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         self.sent = Sent::new();
         self.members = self.new_members(&self.begun);
         let promises = self.members[0].server.promises(&self.members[0].setup);
-        let steps: Vec<_> = self.members.iter_mut().flat_map(|each| each.step(&restart(), &mut self.sent)).collect();
+        let steps: Vec<_> =
+            self.members.iter_mut().flat_map(|member| member.step(&restart(), &mut self.sent)).collect();
         let header = json!({
             "format": "raftproof/trace/1", "servers": self.begun.servers, "network": self.library.network,
             "configuration_from": self.library.configuration_from, "pending_writes": self.begun.pending_writes,

@@ -289,8 +289,8 @@ impl<S: Server> Player<'_, S> {
         Ok(())
     }
 
-    pub fn tick(&mut self, rounds: usize, fast: Set) -> Watched<()> {
-        for _ in 0..if self.world.tape.ticks { rounds } else { 0 } {
+    pub fn tick(&mut self, ticks: usize, fast: Set) -> Watched<()> {
+        for _ in 0..if self.world.tape.ticks { ticks } else { 0 } {
             self.tick_clocks(self.world.everyone, 0)?;
             if self.world.clocks.order.iter().any(|&server| !has(fast, server)) {
                 self.tick_clocks(fast, 0)?;

@@ -54,7 +54,7 @@ def test_each_handler_follows_raft(delivery):
         next=server.next,
     )
     # A sent message may also be a dict in the format of `describe`.
-    sent = [adapter.describe(each.message) | {"to": each.to} for each in adapter.host.sent]
+    sent = [adapter.describe(outgoing.message) | {"to": outgoing.to} for outgoing in adapter.host.sent]
     assert_allowed(before, message, after, sent)
 
 

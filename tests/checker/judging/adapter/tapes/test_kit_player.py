@@ -169,13 +169,13 @@ def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
 @pytest.mark.parametrize(
     ("misbehaviour", "reason"),
     [
-        (fails(StoppedError("boom"), is_batch), "several tapes, but with none of them alone: boom"),
-        (fails(NoResponseError("silence"), is_batch), "several tapes, but with none of them alone: silence"),
+        (fails(StoppedError("boom"), is_batch), "several runs, but with none of them alone: boom"),
+        (fails(NoResponseError("silence"), is_batch), "several runs, but with none of them alone: silence"),
         (crashes_with_patience, "but not with single requests: boom"),
         (suspects("two leaders", is_batch), 'reported "two leaders" only once'),
-        (suspects("panic: nil map", lambda _: True), '"panic: nil map" in the tape'),
+        (suspects("panic: nil map", lambda _: True), '"panic: nil map" in the random run'),
         (suspects("panic: nil map", lambda request: not request["events"]), '"panic: nil map" only once'),
-        (reports_impossible_events, '"two leaders" in the tape'),
+        (reports_impossible_events, '"two leaders" in the random run'),
         (plays_nothing, "without a single step"),
     ],
 )
