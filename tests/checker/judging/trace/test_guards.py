@@ -146,14 +146,14 @@ REJECTED: list[tuple[str, str, list[Record]]] = [
 
 
 @pytest.mark.parametrize(
-    ("rule", "guard", "records"), REJECTED, ids=[f"{rule}: {guard}" for rule, guard, _ in REJECTED]
+    ("requirement", "guard", "records"), REJECTED, ids=[f"{requirement}: {guard}" for requirement, guard, _ in REJECTED]
 )
-def test_a_guard_that_is_not_true(rule: str, guard: str, records: list[Record], tmp_path: Path) -> None:
+def test_a_guard_that_is_not_true(requirement: str, guard: str, records: list[Record], tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
     file.write_text("".join(json.dumps(record) + "\n" for record in [header(), *records]), encoding="utf-8")
     judgement = judge_trace(file, strict=True)
     assert judgement.violation is not None, str(judgement)
-    assert judgement.violation.requirement == rule, str(judgement)
+    assert judgement.violation.requirement == requirement, str(judgement)
     assert guard in judgement.violation.reason
     assert judgement.checked == len(records) - 1
 

@@ -73,7 +73,7 @@ IN_ORDER = "Applies Committed Entries in Order"
 
 
 @pytest.mark.parametrize(
-    ("spoil", "rule"),
+    ("spoil", "requirement"),
     [
         (lambda steps: first(steps, "answers")[0].update(applied=1), "Linearizable Reads"),
         (lambda steps: first(steps, "applied")["entries"][0].update(data="x"), "State Machine Safety"),
@@ -84,10 +84,12 @@ IN_ORDER = "Applies Committed Entries in Order"
     ],
     ids=["stale", "other data", "other term", "uncommitted", "skipped", "twice"],
 )
-def test_a_wrong_state_machine_is_rejected(tmp_path: Path, spoil: Callable[[list[Step]], object], rule: str) -> None:
+def test_a_wrong_state_machine_is_rejected(
+    tmp_path: Path, spoil: Callable[[list[Step]], object], requirement: str
+) -> None:
     steps = recorded()
     spoil(steps)
-    assert verdict(tmp_path, steps) == rule
+    assert verdict(tmp_path, steps) == requirement
 
 
 @pytest.mark.parametrize(
