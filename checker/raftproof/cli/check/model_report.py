@@ -23,7 +23,7 @@ from raftproof.model.actions import variables_of
 from raftproof.model.files import MODULE, ModelFile
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
-"""Lines that coverage leaves out: a search need not record an input that has no effect."""
+"""Lines that coverage ignores: a search need not record an input that has no effect."""
 
 MAX_LISTED_LINES = 8
 """A short report lists only this many of the lines that never ran."""
@@ -98,7 +98,7 @@ def model_report(model: ModelFile, result: Result | Simulation, directory: Path 
         document["coverage"] = covered._asdict()
         lines += row("coverage", coverage_text(covered, verbose))
     if found := result.counterexample:
-        source = next((each.source for each in result.properties if each.name == found.violated), "")
+        source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
         narration = narrator.counterexample(found, source, first_steps_of(model.system))
         document["counterexample"] = counterexample_document(found, narration)
         lines += ["", counterexample_text(found, narration), ""]
