@@ -11,7 +11,6 @@ from typing import Literal, Protocol
 
 from raftimpl.core.raft import Raft
 from raftproof.common.files import write_file
-from raftproof.common.report.json_text import json_text
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed
@@ -24,7 +23,7 @@ from raftproof.proving.quorum.rules import RuleResult
 from raftproof.proving.results import TheoremResult, conclusion_of, describe_unattempted
 from raftproof.proving.safety import induction
 from raftproof.proving.safety.induction import prove_raft
-from raftproof.proving.safety.portfolio import Certificate, certificate_document
+from raftproof.proving.safety.portfolio import Certificate, certificate_text
 from raftspec.logic import Specification
 
 Subject = Literal["quorum", "raft", "code", "liveness"]
@@ -161,7 +160,7 @@ class SpecificationStage(ProofStage):
             )
             if self._output:
                 status.show("minimizing the proofs before they are stored", at_once=True)
-                write_file(self._output, json_text(certificate_document(proof.certificate())))
+                write_file(self._output, certificate_text(proof.certificate()))
 
 
 class RulesStage(ProofStage):

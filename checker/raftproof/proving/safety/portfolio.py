@@ -5,6 +5,7 @@ stores a strategy and hypotheses for each obligation, to prove it quickly. It is
 proved by Z3 each time, and obligations without a stored proof are searched for.
 """
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import product
@@ -170,7 +171,16 @@ def load_certificate(path: Path = BUILT_IN_CERTIFICATE) -> Certificate:
     return read_saved(path, FileKind.CERTIFICATE, CertificateDocument).proofs
 
 
-def certificate_document(certificate: Certificate) -> dict[str, Any]:
-    """Return a certificate as plain JSON values."""
-    proofs = {key: list(found) for key, found in certificate.items()}
-    return {"schema": CERTIFICATE_SCHEMA, "solver": f"Z3 {z3.get_version_string()}", "proofs": proofs}
+def certificate_text(certificate: Certificate) -> str:
+    """Return a certificate as JSON, with each proof on one line, so that a diff shows which proofs have changed."""
+    proofs = [f"    {json.dumps(key)}: {json.dumps(proof)}" for key, proof in certificate.items()]
+    lines = [
+        "{",
+        f'  "schema": "{CERTIFICATE_SCHEMA}",',
+        f'  "solver": "Z3 {z3.get_version_string()}",',
+        '  "proofs": {',
+        ",\n".join(proofs),
+        "  }",
+        "}",
+    ]
+    return "\n".join(lines) + "\n"

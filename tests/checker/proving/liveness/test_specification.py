@@ -8,11 +8,10 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.common.report.json_text import json_text
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.liveness import derivations, specification, statements
 from raftproof.proving.safety.obligations import EncodedObligation
-from raftproof.proving.safety.portfolio import STRATEGIES, Proof, certificate_document, few_hypotheses, load_certificate
+from raftproof.proving.safety.portfolio import STRATEGIES, Proof, certificate_text, few_hypotheses, load_certificate
 from raftspec.logic import TRUE
 
 PATTERNS = [strategy for strategy in STRATEGIES.values() if strategy.patterns]
@@ -37,7 +36,7 @@ def test_the_certificate_has_each_query(request: pytest.FixtureRequest) -> None:
     stored = load_certificate(derivations.CERTIFICATE)
     if request.config.getoption("--rewrite"):
         stored = {key: small_proof(posed, stored.get(key)) for key, posed in all_queries()}
-        derivations.CERTIFICATE.write_text(json_text(certificate_document(stored)), encoding="utf-8")
+        derivations.CERTIFICATE.write_text(certificate_text(stored), encoding="utf-8")
     assert sorted(stored) == sorted(key for key, _ in all_queries())
 
 

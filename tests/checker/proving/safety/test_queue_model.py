@@ -9,14 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.common.report.json_text import json_text
 from raftproof.proving.safety.obligations import Obligation, obligations
 from raftproof.proving.safety.portfolio import (
     MEDIUM_RLIMIT,
     SHORT_RLIMIT,
     Portfolio,
     Proof,
-    certificate_document,
+    certificate_text,
     load_certificate,
 )
 from raftspec.logic import Specification
@@ -57,7 +56,7 @@ def test_the_queue_model_is_proved(request: pytest.FixtureRequest) -> None:
         proofs[obligation.key] = proof
     if request.config.getoption("--rewrite"):
         own = {key: proof for key, proof in proofs.items() if proof != of_specification.get(key)}
-        CERTIFICATE.write_text(json_text(certificate_document(own)), encoding="utf-8")
+        CERTIFICATE.write_text(certificate_text(own), encoding="utf-8")
 
 
 def counting_its_memory() -> Specification:
